@@ -162,10 +162,10 @@ async function add(
       ? typeof requested !== "object"
       : typeof requested === "object" || (requested && !existing.details.encryption)
   )
-    throw refusal("this key has an object with another encryption already");
-  if (!(await isEqual(existing))) throw refusal("this object exists with other bytes");
-  if (!hasLock(existing.details, asked)) throw refusal("this key has an object without that lock already");
-  if (!lasts(objects, existing, asked)) throw refusal("this key has an object that expires earlier already");
+    throw refusal("an object with different encryption already exists at this key");
+  if (!(await isEqual(existing))) throw refusal("this object already exists with different content");
+  if (!hasLock(existing.details, asked)) throw refusal("an object without that lock already exists at this key");
+  if (!lasts(objects, existing, asked)) throw refusal("an object that expires earlier already exists at this key");
   return { version: existing, isNew: false };
 }
 

@@ -39,7 +39,7 @@ export class Logins {
     if (!isOwnPage(req.headers))
       throw new CaskError(
         "CROSS_ORIGIN",
-        "another origin sent this login. If you use a proxy, let it pass on the header Host",
+        "another origin sent this login. If you use a proxy, have it forward the Host header",
       );
     const key = access.keyOf(name);
     if (!isEqualSecret(key?.secret ?? "", secret) || !key || name === ANONYMOUS) return null;

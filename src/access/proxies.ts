@@ -35,7 +35,7 @@ export class Proxies {
     const isForwarded = Object.keys(headers).some((name) => FORWARDING_HEADER.test(name));
     if (!isForwarded && !this.isListedSingly(peer)) return peer;
     if (this.isTrusted(peer)) return this.forwardedAddress(peer, headers);
-    this.warnOnce(peer, "If that is your proxy, add it to CASK_TRUSTED_PROXIES, and let it set X-Forwarded-For");
+    this.warnOnce(peer, "If that is your proxy, add it to CASK_TRUSTED_PROXIES, and have it set X-Forwarded-For");
     return undefined;
   }
 

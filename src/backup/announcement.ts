@@ -83,6 +83,6 @@ function newReporter({ cask, label, isEncrypted = false, everySeconds, onNote }:
     const body = () => new Blob([text], { type: "application/json" });
     return cask.requests.json(pathTo("backup-state") + query, { method: "POST", body });
   };
-  const warn = (error: unknown) => onNote?.(`the cluster did not note this backup: ${messageOf(error)}`);
+  const warn = (error: unknown) => onNote?.(`the cluster did not record this backup: ${messageOf(error)}`);
   return { report, warn };
 }

@@ -218,7 +218,7 @@ export async function* requestList<Line extends object>(
       yield line;
     }
   } catch (error) {
-    throw asCaskError(error, "PEER_FAILED", "the node's response broke off");
+    throw asCaskError(error, "PEER_FAILED", "the node's response was cut off");
   } finally {
     idle.stop();
   }

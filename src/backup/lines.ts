@@ -100,7 +100,7 @@ export function decodeLine(stored: Readonly<Record<string, unknown>>): Line {
   for (const [field, kind] of KINDS_BY_FIELD) {
     if (field in stored) return { kind, ...stored } as Line;
   }
-  throw new Error("a line is of no known kind");
+  throw new Error("a line has an unknown type");
 }
 
 export function encodeLine(line: Line): object {

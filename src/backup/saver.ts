@@ -280,7 +280,7 @@ function resumedDownload(
   const reopen = async (offset: number) =>
     chunksOf(await request(offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } }));
   const failed = (error: unknown) =>
-    new CaskError("DONT_KNOW", `its download broke each time: ${messageOf(error)}`, error);
+    new CaskError("DONT_KNOW", `its download failed each time: ${messageOf(error)}`, error);
   return resumed(chunksOf(first), reopen, failed);
 }
 

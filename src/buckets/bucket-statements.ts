@@ -155,7 +155,7 @@ export class BucketStatements {
       }
       previous = settings;
     }
-    throw new CaskError("DONT_KNOW", "the settings change all the time");
+    throw new CaskError("DONT_KNOW", "the settings keep changing");
   }
 
   private async readSettings(bucket: string): Promise<BucketSettings | "local" | "stale"> {

@@ -390,7 +390,7 @@ export class Buckets {
     if (isCorrupt(common) && isChanged(COMMON) && !("ttlSeconds" in changes && "maxBytes" in changes)) {
       throw new CaskError(
         "DONT_KNOW",
-        `the disk has damaged the settings of ${bucket}: use another node, or set ttl and max_bytes in one request`,
+        `the settings of ${bucket} are damaged on disk: use another node, or set ttl and max_bytes in one request`,
       );
     }
     const all = { ...this.read(bucket), ...("policy" in changes && { publicLists: undefined }), ...changes };

@@ -31,9 +31,9 @@ export function addEventCommands(cask: Command, { terminal, client, admin }: Com
     .command("watch <place>")
     .description("print each creation and deletion in <bucket>/<prefix>")
     .option(...SINCE)
-    .option("--cursor-file <file>", "go on where the last run with this file has stopped")
+    .option("--cursor-file <file>", "resume where the last run with this file stopped")
     .option("--suffix <text>", "only object keys that end with this text")
-    .option("--no-follow", "end after the last event")
+    .option("--no-follow", "exit after the last event")
     .action((place, flags) => watch(client(), terminal(), place, flags));
   const ask = async (request: object) => {
     const answer = await post<{ done: string }>(admin(), pathTo("webhooks"), request);
@@ -49,12 +49,12 @@ export function addEventCommands(cask: Command, { terminal, client, admin }: Com
     .action((target) => ask({ action: "test", target }));
   events
     .command("skip <bucket> [webhook]")
-    .description("give up the event that a webhook refuses (admin)")
-    .option("--all", "give up the whole backlog")
+    .description("skip the event that a webhook refuses (admin)")
+    .option("--all", "skip the whole backlog")
     .action((bucket, target, { all }) => ask({ action: "skip", bucket, target, all }));
   events
     .command("replay <bucket> [webhook]")
-    .description("send the events since a time again (admin)")
+    .description("resend the events since a given time (admin)")
     .requiredOption(...SINCE)
     .action((bucket, target, { since }) =>
       ask({ action: "replay", bucket, target, since: timeOf(client(), terminal(), since) }),

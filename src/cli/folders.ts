@@ -17,7 +17,7 @@ export async function makeBuckets(cask: Cask, terminal: Terminal, names: readonl
   for (const bucket of names.map((name) => name.replace(/\/$/, ""))) {
     const path = `${pathTo("bucket", encodeURIComponent(bucket))}?create`;
     const result = await cask.requests.json<{ created: boolean }>(path, { method: "POST" });
-    await terminal.result(result, result.created ? `made the bucket ${bucket}` : `the bucket ${bucket} exists already`);
+    await terminal.result(result, result.created ? `made the bucket ${bucket}` : `the bucket ${bucket} already exists`);
   }
 }
 

@@ -72,7 +72,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   }
   if (options.yes) terminal.note(`will ${plan}`);
   else if (!(await terminal.confirm(`${plan}?`))) throw new CaskError("BAD_REQUEST", "nothing was changed");
-  terminal.note(`to repeat it and spare newer changes, use --to ${localTime(at)} --until ${localTime(until ?? now)}`);
+  terminal.note(`to repeat it and keep newer changes, use --to ${localTime(at)} --until ${localTime(until ?? now)}`);
   terminal.note(`to undo it, roll back to ${localTime((await files.times(prefix)).now)}`);
   await runWithProgress(
     terminal,

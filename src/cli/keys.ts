@@ -21,15 +21,15 @@ export function addKeyCommands(cask: Command, admin: () => Cask, terminal: () =>
   const key = cask.command("key").description("manage access keys and their policies (admin)");
   key
     .command("add <name> [places...]")
-    .description("make a key for '*', buckets or folders, and print its secret: photos/uploads/ photos/public/:read")
+    .description("create a key for '*', buckets or folders, and print its secret: photos/uploads/ photos/public/:read")
     .addOption(
-      new Option("--right <right>", "what it may do in places without a :right")
+      new Option("--right <right>", "the permission for entries without a :right suffix")
         .choices(GRANTED_RIGHTS)
         .default("write"),
     )
     .option("--policies <names>", "attach these policies, separated by commas")
-    .option("--for <time>", "let the key end after a time, such as 12h or 90d")
-    .option("--secret-from <file>", "take over the secret in this file, or in the standard input with -")
+    .option("--for <time>", "expire the key after a duration, such as 12h or 90d")
+    .option("--secret-from <file>", "read the secret from this file, or from standard input with -")
     .action((name, places, options) => add(admin(), terminal(), name, places, options));
   key
     .command("list")
@@ -41,7 +41,7 @@ export function addKeyCommands(cask: Command, admin: () => Cask, terminal: () =>
     .action((name) => remove(admin(), terminal(), name));
   key
     .command("can <name> <action> [place]")
-    .description("say which statement decides a request: shop s3:GetObject photos/cat.jpg")
+    .description("show which statement decides a request: shop s3:GetObject photos/cat.jpg")
     .option("--no-tls", "for a request over plain HTTP")
     .action(async (name, action, place, { tls }) => {
       const query = new URLSearchParams({ name, action, place: place ?? "", tls });
@@ -72,7 +72,7 @@ function addPolicyCommands(key: Command, admin: () => Cask, terminal: () => Term
   const all = () => admin().requests.json<PolicyList>(pathTo("policies"));
   policy
     .command("put <name> <file>")
-    .description("add or replace a policy, from a file or from the standard input with -")
+    .description("add or replace a policy, read from a file, or from standard input with -")
     .action(async (name, file) => send("policies", { name, policy: await textIn(file) }));
   policy
     .command("list")
@@ -91,7 +91,7 @@ function addPolicyCommands(key: Command, admin: () => Cask, terminal: () => Term
     });
   policy
     .command("remove <name>")
-    .description("remove a policy that no key has")
+    .description("remove a policy that is not attached to any key")
     .action((name) => send("remove-policy", { name }));
 }
 

@@ -175,7 +175,10 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
 export async function purge(cask: Cask, terminal: Terminal): Promise<void> {
   const result = await cask.requests.json<{ nodes: number }>(`${pathTo("buckets")}?deleted`, { method: "DELETE" });
   const nodes = formatCount(result.nodes, "node");
-  await terminal.result(result, `deleted objects lose their bytes now on ${nodes}, and on others when they are back`);
+  await terminal.result(
+    result,
+    `the data of deleted objects is being removed on ${nodes}, and on others when they are back`,
+  );
   terminal.note("backups keep what they have saved of these objects, until their snapshots are pruned");
 }
 

@@ -71,13 +71,13 @@ export function program(env: Environment = environment()): Command {
       "--as <command>",
       "node, 'start FOLDER…' or 'server ARGUMENTS'; by default server if there are MINIO_… variables",
     )
-    .option("--all", "also show the settings that have their default")
+    .option("--all", "also show settings that are at their default")
     .action(async (file, options) =>
       (await import("./check-config.ts")).checkConfig(terminal(), { ...options, file }, env),
     );
   cask
     .command("completion <shell>")
-    .description("print the completion for bash, zsh or fish")
+    .description("print the completion script for bash, zsh or fish")
     .action((shell) => terminal().result({ shell }, completion(cask, shell)));
   groupCommands(cask);
   return cask;
@@ -134,11 +134,11 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
     .action((file) => (file.endsWith("/") ? undeleteFolder : undelete)(client(), terminal(), file));
   cask
     .command("mb <buckets...>")
-    .description("make buckets; S3 clients need one before their first upload")
+    .description("create buckets; S3 clients need one before their first upload")
     .action((buckets) => makeBuckets(client(), terminal(), buckets));
   cask
     .command("share <object>")
-    .description("print a link with which everybody can read <bucket>/<key> for some time")
+    .description("print a temporary link that lets anyone read <bucket>/<key>")
     .option("--for <time>", "such as 30m, 12h or 7d, and at most 365d", "7d")
     .action((file, options) => share(client(), terminal(), file, options.for));
 }
@@ -152,7 +152,7 @@ function addReading(cask: Command, { terminal, client, admin }: CommandContext):
   };
   cask
     .command("get <object> [to]")
-    .description("fetch <bucket>/<key>, <bucket>/<prefix>/ or a blob hash; - writes to the standard output")
+    .description("fetch <bucket>/<key>, <bucket>/<prefix>/ or a blob hash; - writes to standard output")
     .option("--at <time>", `as it was then, ${when}`)
     .option("--version-id <id>", "a version that `cask versions` lists")
     .action(async (file, to, { at, versionId: version }) => {
@@ -180,7 +180,7 @@ function addReading(cask: Command, { terminal, client, admin }: CommandContext):
     .command("rollback <place>")
     .description("roll <bucket>/<prefix>/ or one object back to a point in time, after a confirmation")
     .requiredOption("--to <time>", when)
-    .option("--until <time>", "spare objects that have changed after this time, as when a rollback is repeated")
+    .option("--until <time>", "skip objects that have changed after this time, for example when repeating a rollback")
     .option("--dry-run", "only print what would change")
     .option("-y, --yes", "do not ask")
     .action((place, options) => rollBack(client(), terminal(), place, options));
@@ -196,7 +196,7 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
   cask
     .command("wait")
     .description("wait until all nodes run and have their replicas, so that the next one may stop")
-    .option("--timeout <duration>", "then give up with the exit code 1", "10m")
+    .option("--timeout <duration>", "give up after this time, with exit code 1", "10m")
     .action(async ({ timeout }) => {
       if (!(await waitForRecovery(client(), terminal(), timeout))) process.exitCode = 1;
     });
@@ -213,7 +213,7 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
   cask
     .command("retire <machine>")
     .description("take a machine out of the cluster for good; name its host, console URL or id (admin)")
-    .option("--timeout <duration>", "then stop waiting, with the exit code 1; the drain goes on", "24h")
+    .option("--timeout <duration>", "stop waiting after this time, with exit code 1; the drain continues", "24h")
     .option("--force", "remove its dead nodes even if that could lose data, and drain it even if its data may not fit")
     .action(async (machine, options) => {
       if (!(await retire(admin(), terminal(), machine, options))) process.exitCode = 1;
@@ -224,7 +224,7 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     .action(() => purge(admin(), terminal()));
   cask
     .command("remove <uuid>")
-    .description("remove a node that will never return; the beginning of its UUID is enough (admin)")
+    .description("remove a node that will never return; a prefix of its UUID is enough (admin)")
     .action((uuid) => removeNode(admin(), terminal(), uuid));
 }
 
@@ -240,7 +240,7 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
   cask
     .command("verify [place]")
     .description("read all objects and blobs, or <bucket>/<prefix>, and list the damaged ones (admin)")
-    .option("--recover", "rebuild objects from the node's quarantine, if their content can be proven right")
+    .option("--recover", "rebuild objects from the node's quarantine, if their content can be verified")
     .addHelpText("after", "\nThe exit code is 2 if any version or blob is damaged, and otherwise 1 if any is unknown.")
     .action(async (place, { recover }) =>
       (await import("./verify.ts")).verify(admin(), terminal(), { place, recover }),
@@ -267,7 +267,7 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option(...RATE_OPTION)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
     .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
-    .option("--accept-loss", "give up lost blobs, and agree that many objects are gone, so that --keep goes on")
+    .option("--accept-loss", "give up lost blobs, and agree that many objects are gone, so that --keep resumes pruning")
     .action(async (target, options) =>
       (await backupCommands()).runBackup(admin(), terminal(), target, {
         ...options,
@@ -344,7 +344,7 @@ function addImport(cask: Command, { terminal, admin }: CommandContext, env: Envi
   cask
     .command("import <url> [buckets...]")
     .description("copy objects, settings and users from a running S3 server; sends only what is new (admin)")
-    .option("--dry-run", "only print what would be left out, and whether the space suffices")
+    .option("--dry-run", "only print what would be left out, and whether there is enough space")
     .option("--delete", "also delete the imported objects, buckets, users and policies that the source has deleted")
     .option("--rate <MB/s>", "read at most this many megabytes per second")
     .addHelpText(

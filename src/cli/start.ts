@@ -62,7 +62,7 @@ async function storeSample(terminal: Terminal, nodes: readonly LocalNode[]): Pro
   const [first, other = first] = nodes as [LocalNode, LocalNode?];
   const { key, copies } = await new Cask(first.url).store(SAMPLE);
   const fetched = await (await new Cask(other.url).fetch(key))?.text();
-  if (fetched !== SAMPLE) throw new CaskError("INTERNAL", `${other.url} returned other bytes than were stored`);
+  if (fetched !== SAMPLE) throw new CaskError("INTERNAL", `${other.url} returned different bytes than were stored`);
   terminal.note(`\nStored a sample at ${first.url}: ${formatCount(copies, "replica")}, key ${key}`);
   terminal.note(`Fetched it from ${other.url}: ${JSON.stringify(fetched)}`);
 }

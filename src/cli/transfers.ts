@@ -51,7 +51,7 @@ export async function putFiles(cask: Cask, terminal: Terminal, paths: readonly s
   if (isFolder && paths.includes("-")) {
     throw new CaskError(
       "BAD_REQUEST",
-      `the standard input has no name: name the object, such as ${bucket}/${name}backup.tar`,
+      `standard input has no name: name the object, such as ${bucket}/${name}backup.tar`,
     );
   }
   const sources = await Promise.all(paths.map(sourceOf));
@@ -162,7 +162,7 @@ export async function remove(cask: Cask, terminal: Terminal, files: readonly str
     const { bucket, name } = placeIn(file);
     if (isKey(file)) {
       const { nodes } = await cask.requests.json<{ nodes: number }>(pathTo("file", file), { method: "DELETE" });
-      await terminal.result({ deleted: file, nodes }, `deleted ${file} on all nodes, for ever`);
+      await terminal.result({ deleted: file, nodes }, `permanently deleted ${file} on all nodes`);
     } else if (await cask.bucket(bucket).delete(name)) {
       await terminal.result({ deleted: file }, `deleted ${file} (cask undelete ${file} restores it)`);
     } else if (name.endsWith("/")) throw new CaskError("NOT_FOUND", `there is no object ${file}: -r deletes a folder`);

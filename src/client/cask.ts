@@ -356,7 +356,7 @@ export class Bucket {
     return { steps, unknown, spared, summary: `bring back ${toRestore}, replace ${toReplace} and delete ${toDelete}` };
   }
 
-  /** Stores an earlier version again. Returns null if its bytes are not kept any more. */
+  /** Stores an earlier version again. Returns null if its data is no longer kept. */
   async restore(
     file: string,
     version: string,

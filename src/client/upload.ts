@@ -60,7 +60,7 @@ export async function upload<T>(requests: NodeRequests, path: string, options: U
   });
   if (!CAN_STREAM) for await (const _chunk of hashed());
   if (hash.digest() === hashIn(stored)) return stored;
-  throw new CaskError("CORRUPT", "other bytes arrived than were sent: store them again");
+  throw new CaskError("CORRUPT", "the node received different bytes than were sent: upload them again");
 }
 
 function isRepeatable(content: Content): content is Repeatable {
@@ -106,7 +106,7 @@ export async function* chunksOf(source: Source): AsyncGenerator<Uint8Array> {
       yield chunk;
     }
   } catch (error) {
-    throw new CaskError("BAD_REQUEST", `cannot read what should be stored: ${messageOf(error)}`, error);
+    throw new CaskError("BAD_REQUEST", `cannot read the content to upload: ${messageOf(error)}`, error);
   }
   if (isRepeatable(source) && read < source.size) {
     throw new CaskError("BAD_REQUEST", `the content ended after ${read} of ${source.size} bytes`);

@@ -49,7 +49,7 @@ async function* chunksOf(
       response = rest;
     }
   }
-  if (hash && hash.digest() !== sha1) throw new CaskError("CORRUPT", "the bytes that arrived have another hash");
+  if (hash && hash.digest() !== sha1) throw new CaskError("CORRUPT", "the received bytes do not match the hash");
 }
 
 /** Some browsers can't iterate over streams. */

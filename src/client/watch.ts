@@ -67,7 +67,8 @@ async function ask(requests: NodeRequests, path: string, query: Record<string, s
       return await requests.json<ChangesAnswer>(`${path}?events&${new URLSearchParams(query)}`, { signal });
     } catch (error) {
       if (error instanceof CaskError || signal?.aborted) throw error;
-      if (attempt === ATTEMPTS_COUNT) throw new CaskError("PEER_FAILED", "the answers with events break off", error);
+      if (attempt === ATTEMPTS_COUNT)
+        throw new CaskError("PEER_FAILED", "the event stream keeps being interrupted", error);
     }
   }
 }

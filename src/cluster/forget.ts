@@ -35,7 +35,7 @@ export class Forget {
     const uuids = [cluster.uuid, ...cluster.members().map(({ nodeInfo }) => nodeInfo.uuid)];
     const found = uuids.filter((uuid) => uuid.startsWith(beginning));
     if (found.length <= 1) return found[0] ?? beginning;
-    throw new CaskError("BAD_REQUEST", `uuid: ${found.join(" and ")} begin with ${beginning}: write more of it`);
+    throw new CaskError("BAD_REQUEST", `uuid: ${found.join(" and ")} begin with ${beginning}: give a longer prefix`);
   }
 
   /** `forwarded`: the request comes from another node, which notifies the others itself. */

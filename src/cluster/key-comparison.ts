@@ -32,5 +32,5 @@ function lineAbout({ base_url: url, access_keys: keys }: Member["nodeInfo"], has
   if (hasNone) return `everybody can use all objects through this node, but ${url} has access keys: ${advice}`;
   if (keys === NO_KEYS)
     return `${url} has no access keys, so everybody may be able to use all objects there: ${advice}`;
-  return `${url} has other access keys than this node: ${advice}, and the same root password and cluster secret`;
+  return `${url} has different access keys from this node: ${advice}, and the same root password and cluster secret`;
 }

@@ -64,7 +64,7 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
       return encodeMetadata({ ...nodeInfo, machine: undefined, mount_depth: undefined }, plainSecret);
     throw new CaskError(
       "BAD_CONFIG",
-      `the gossip metadata of this node have ${bytes.length} bytes, the limit is ` +
+      `the gossip metadata of this node has ${bytes.length} bytes, the limit is ` +
         `${GOSSIP_METADATA_BYTES}: choose a shorter CASK_BASE_URL, ` +
         `CASK_UUID${plainSecret === undefined ? " or CASK_ZONE" : ", CASK_ZONE or CASK_CLUSTER_SECRET"}`,
     );

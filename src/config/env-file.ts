@@ -158,7 +158,8 @@ function problemOf(name: string, first: string, rest: readonly string[]): string
   if (inner !== undefined) return adviceOn(inner);
   if (!/^cask[_.-]/i.test(name)) return undefined;
   if (/[.-]/.test(name)) return `write ${name.toUpperCase().replace(/[.-]/g, "_")}, with underscores`;
-  if (quoted !== "" && unquoted.trim() !== "") return `${name} goes on after its closing quote; quote the whole value`;
+  if (quoted !== "" && unquoted.trim() !== "")
+    return `${name} continues after its closing quote; quote the whole value`;
   return /^[“”„‘’]/.test(first) ? `${name} has typographic quotes; use 'straight ones', or none` : undefined;
 }
 

@@ -15,7 +15,7 @@ export function readPublicFolder(entry: string): PublicFolder {
   const [, bucket, folder = "", named = "read"] = /^([^/:]+)(?:\/([^:*?$]*))?(?::(\w+))?$/.exec(entry) ?? [];
   const mode = MODES.find((each) => each === named);
   if (bucket === undefined || mode === undefined) {
-    throw new Error(`expected BUCKET or BUCKET/FOLDER without * ? $, perhaps followed by :${MODES.join(" or :")}`);
+    throw new Error(`expected BUCKET or BUCKET/FOLDER without * ? $, optionally followed by :${MODES.join(" or :")}`);
   }
   checkBucket(bucket);
   return { bucket, prefix: folder.replace(/[^/]$/, "$&/"), mode };

@@ -58,6 +58,6 @@ function* hostWarnings(config: Config, { env, origins = {} }: GivenSettings): It
   }
   const option = ["endpoint", "every", "keep", "rate"].find((name) => env[name]);
   if (option && config.CASK_BACKUP && !env["CASK_BACKUP"]?.includes(`${option}=`)) {
-    yield `${option}= is a variable of its own, so the backup ignores it. Put quotes around the whole value of CASK_BACKUP`;
+    yield `${option}= is a separate variable, so the backup ignores it. Put quotes around the whole value of CASK_BACKUP`;
   }
 }

@@ -29,7 +29,7 @@ export const SETTINGS = {
   CASK_ALLOWED_HOSTS: v.hostNames({
     default: "",
     example: "files.example.com",
-    desc: "Further host names for browsers, CORS and virtual-hosted style; `*`: every `Host`, but no CORS",
+    desc: "Additional host names for browsers, CORS and virtual-hosted style; `*`: every `Host`, but no CORS",
   }),
   CASK_CONSOLE_URL: v.urlOrOff({
     shown: "the same host, at CASK_PORT",
@@ -160,7 +160,7 @@ export const SETTINGS = {
   }),
   CASK_SSL_CERTS_DIR: v.text({
     example: "/etc/cask/certs",
-    desc: "Its subfolders hold `public.crt` and `private.key` for further host names (SNI)",
+    desc: "Its subfolders hold `public.crt` and `private.key` for additional host names (SNI)",
   }),
   CASK_SSL_CA: v.certificates({
     example: "/etc/cask/ca.pem",

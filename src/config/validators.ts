@@ -131,7 +131,7 @@ export const bytes = (min: number, max = Number.MAX_SAFE_INTEGER) => validator(r
 
 /** Bytes for each second: "20MB" or "20MB/s". */
 export const rate = validator((text) => {
-  if (isBitRate(text)) throw new Error("expected bytes instead of bits for each second, such as 20MB/s");
+  if (isBitRate(text)) throw new Error("expected bytes per second rather than bits, such as 20MB/s");
   return readBytes(1, Number.MAX_SAFE_INTEGER, parseRate)(text);
 });
 

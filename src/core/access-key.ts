@@ -74,10 +74,10 @@ function rightOf(text: string): Right | undefined {
 }
 
 function checkUnique({ name, secret }: AccessKey, others: readonly AccessKey[]): void {
-  if (others.some((other) => other.name === name)) throw new Error("expected each name once");
+  if (others.some((other) => other.name === name)) throw new Error("expected unique names");
   // Whoever knows a shared secret could use both keys, and as a bearer token it would be ambiguous.
   const same = others.find((other) => other.secret === secret);
-  if (same) throw new Error(`expected another secret than that of ${same.name}`);
+  if (same) throw new Error(`expected a secret that differs from that of ${same.name}`);
 }
 
 /** The digest of a node without access keys. */

@@ -49,7 +49,7 @@ export function readGrant(text: string, usual: GrantedRight): Grant {
   }
   throw new CaskError(
     "BAD_REQUEST",
-    `buckets: expected *, BUCKET or BUCKET/PREFIX/ with the last slash, and then perhaps :${GRANTED_RIGHTS.join(", :")}; got ${text.slice(0, 100)}`,
+    `buckets: expected *, BUCKET or BUCKET/PREFIX/ with the last slash, optionally followed by :${GRANTED_RIGHTS.join(", :")}; got ${text.slice(0, 100)}`,
   );
 }
 

@@ -63,5 +63,5 @@ export async function proposeByPlainEtag(
       }
     }
   }
-  throw new CaskError("DONT_KNOW", "nothing was changed, because the object is replaced all the time: try again");
+  throw new CaskError("DONT_KNOW", "nothing was changed, because the object keeps being replaced: try again");
 }

@@ -69,7 +69,7 @@ export class KeySelector {
     if (!this.isRequired(bucket)) return;
     throw new CaskError(
       "DONT_KNOW",
-      `${bucket} encrypts new objects now, but this upload began earlier: begin it again`,
+      `${bucket} encrypts new objects now, but this upload began earlier: start it again`,
     );
   }
 
@@ -163,7 +163,7 @@ export class KeySelector {
     // A new node does not know all members yet.
     for (let waitedMs = 0; !replicator.provides("completeCopy"); waitedMs += POLL_MS) {
       if (waitedMs >= WAIT_MS)
-        throw new CaskError("DONT_KNOW", "this node has not met all others yet, so it can't encrypt");
+        throw new CaskError("DONT_KNOW", "this node has not contacted all other nodes yet, so it can't encrypt");
       await clock.sleep(POLL_MS);
     }
     const late = () => new CaskError("PEER_SLOW", "it did not respond in time");

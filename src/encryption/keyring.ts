@@ -135,7 +135,7 @@ export class Keyring {
     const made = Buffer.from(checkOf(customerKey, check.slice(0, 2 * SALT_BYTES)));
     if (stored.length === made.length && timingSafeEqual(stored, made))
       return { cipher: customerKey, label: { key: CUSTOMER_KEY, check } };
-    throw new CaskError("BAD_REQUEST", "the object is encrypted with another key than the one in the request");
+    throw new CaskError("BAD_REQUEST", "the object is encrypted with a different key from the one in the request");
   }
 
   /** Returns an object with the hashes that clients see. The result must never be stored. */

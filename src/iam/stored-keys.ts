@@ -570,7 +570,7 @@ export class StoredKeys {
     if (row.account && !this.known.byName.has(row.account.parent) && !this.isConfigured(row.account.parent))
       return `its parent ${row.account.parent} is disabled or gone`;
     if (row.removedPolicy) return `its policy ${row.removedPolicy} was removed, so it allows nothing: detach that`;
-    if (this.isOver(endOf(row))) return "the key has ended: remove it";
+    if (this.isOver(endOf(row))) return "the key has expired: remove it";
     return this.open(row) ? null : OTHER_SECRET;
   }
 
@@ -584,7 +584,7 @@ export class StoredKeys {
 }
 
 function nameTaken(name: string): CaskError {
-  return new CaskError("PRECONDITION_FAILED", `there is a key ${name} already: choose another name`);
+  return new CaskError("PRECONDITION_FAILED", `the access key ${name} already exists: choose another name`);
 }
 
 function intact(key: StoredKey): StoredKey {

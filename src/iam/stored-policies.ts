@@ -154,7 +154,7 @@ export class StoredPolicies {
     await this.keys.current();
     const present = this.keys.policyTexts.get(name) ?? text;
     if (!isDeepStrictEqual(unmarked(present), unmarked(text)))
-      throw new CaskError("PRECONDITION_FAILED", `there is another policy ${name} already`);
+      throw new CaskError("PRECONDITION_FAILED", `a different policy ${name} already exists`);
     await this.put(name, present);
   }
 

@@ -13,7 +13,7 @@ import { Switches } from "./switches.ts";
 import { importUsers } from "./users.ts";
 
 const DELETIONS_UNKNOWN =
-  "cask has got buckets of this server by a restore or a takeover, so an import could bring back what was deleted since";
+  "cask has buckets from this server that came from a restore or a takeover, so an import could bring back what was deleted since";
 
 const UNSEEN =
   "the source does not list it, but it may belong to another account. If it was deleted there, delete it in cask. Otherwise name the buckets to import";
@@ -119,6 +119,6 @@ function checkSpace({ destination: { roomBytes }, totals, problems, print }: Run
   const neededBytes = totals.copiedBytes + totals.copied * VERSION_OVERHEAD_BYTES;
   const needs = `the import needs ${formatBytes(neededBytes)} of space`;
   if (roomBytes === null) print(`Note: ${needs}, but not all nodes know their free space`);
-  else if (neededBytes <= roomBytes) print(`The space suffices: ${needs}, and ${formatBytes(roomBytes)} are free.`);
+  else if (neededBytes <= roomBytes) print(`There is enough space: ${needs}, and ${formatBytes(roomBytes)} are free.`);
   else problems.add("not enough space", `${needs}, but only ${formatBytes(roomBytes)} are free`);
 }

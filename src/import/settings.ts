@@ -14,7 +14,7 @@ const ACCESS_TITLES: readonly SettingTitle[] = ["public access block", "ownershi
 const OTHER_POLICY = "its policy in cask may allow more than that in the source";
 const INCOMPLETE = "the bucket is not complete. Repeat the import, or set this in cask yourself after the last run";
 const REFUSED =
-  "the source refuses anonymous clients despite it. Objects that it refuses may have got the ACL private in cask. To publish them, make the source serve them, and repeat the import";
+  "the source refuses anonymous clients despite it. Objects that it refuses may have been given the ACL private in cask. To publish them, make the source serve them, and repeat the import";
 const UNTESTED =
   "the source was not seen to serve anonymous clients. If the bucket is meant to be public, set it in cask after the last run";
 

@@ -80,7 +80,9 @@ export async function transfer(
       ...(lacksTags && { tags: await source.tags() }),
     });
     if (!knownParts)
-      run.print(`Note: ${subjectOf(bucket, source.listed)} gets one part, because the source does not tell its parts`);
+      run.print(
+        `Note: ${subjectOf(bucket, source.listed)} gets one part, because the source does not report its parts`,
+      );
     if (run.isDryRun) return await assertNotArchived(source, headers);
 
     const send = (proof: Proof) =>

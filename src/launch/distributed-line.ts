@@ -207,7 +207,7 @@ async function lookForSelf(
   }
   const isAllLocal = resolved.every(({ addresses }) => addresses.length > 0 && addresses.every(isLoopback));
   if (own.addresses[0] === WITHOUT_ADDRESS && own.host.name !== WITHOUT_ADDRESS && !isAllLocal)
-    return { awaited: `${own.host.name} to resolve to another address than ${WITHOUT_ADDRESS}` };
+    return { awaited: `${own.host.name} to resolve to an address other than ${WITHOUT_ADDRESS}` };
   if (resolved.some(({ addresses }) => !addresses.every(isLoopback))) refuseLoopback(line, own.host, own.addresses);
   return { host: own.host };
 }

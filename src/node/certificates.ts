@@ -150,7 +150,10 @@ export class Certificates {
 
   private logProblems(problems: readonly string[]): void {
     for (const problem of problems.filter((each) => !this.loggedProblems.includes(each))) {
-      this.options.log.error({}, `could not reload the certificates, and keeps the former ones. Correct ${problem}`);
+      this.options.log.error(
+        {},
+        `could not reload the certificates, so the previous ones stay in use. Correct ${problem}`,
+      );
     }
     this.loggedProblems = problems;
   }

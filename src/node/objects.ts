@@ -65,7 +65,7 @@ type LayerServices = Uses<"metastore" | "buckets" | "replicator" | "view" | "onR
 
 /** An older copy of the data folder also lacks blobs, so "absent" from this node must not count. */
 function rebuildOldCopy({ identity, log }: ObjectPartsOptions): void {
-  log.warn({}, "the data folder was put back from an older copy: this node is compared with all others");
+  log.warn({}, "the data folder was restored from an older copy: comparing this node with all others");
   identity.markIncomplete().catch((error: unknown) => {
     log.error({ err: error }, `could not save that blobs are missing: ${messageOf(error)}`);
   });

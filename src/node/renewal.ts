@@ -25,7 +25,7 @@ export function settingsRenewal(parts: Parts, onChange: () => void) {
       objectLayer.replicator.staleReads = now.CASK_STALE_READS;
       log.info({}, `the limit is ${repair} bytes a second for repair, and ${scrub} for the scrub`);
       if (isDeepStrictEqual(valuesOf(now), inUse)) {
-        log.info({}, "the secrets are still the same");
+        log.info({}, "the secrets are unchanged");
         return;
       }
       if (config.CASK_GOSSIP_ENCRYPTION !== "true" && now.CASK_CLUSTER_SECRET !== config.CASK_CLUSTER_SECRET)
@@ -42,7 +42,10 @@ export function settingsRenewal(parts: Parts, onChange: () => void) {
       log.info({}, "reloaded the secrets");
     } catch (error) {
       parts.refusedReloads.set("settings", messageOf(error));
-      log.error({ err: error }, `could not reload settings from files, and keeps the former ones: ${messageOf(error)}`);
+      log.error(
+        { err: error },
+        `could not reload settings from files, so the previous ones stay in use: ${messageOf(error)}`,
+      );
     }
   };
 }

@@ -162,13 +162,18 @@ export class ChangeFeed {
     const silent = isKnown() ? [] : await replicator.pull("all");
     if (isKnown()) return;
     if (silent.length === 0)
-      throw cursorExpired("it is of another cluster, or the metadata database was rebuilt or put back from a copy");
+      throw cursorExpired(
+        "it belongs to another cluster, or the metadata database was rebuilt or restored from a copy",
+      );
     throw new CaskError("DONT_KNOW", `only nodes that did not respond may know the cursor: ${silent.join(", ")}`);
   }
 
   private assertRoom(): void {
-    if (this.isStopped) throw new CaskError("STOPPING", "this node stops: use another one");
+    if (this.isStopped) throw new CaskError("STOPPING", "this node is shutting down: use another one");
     if (this.readersCount < READERS_MAX_COUNT) return;
-    throw new CaskError("OVERLOADED", `${READERS_MAX_COUNT} clients wait for events on this node: use another one`);
+    throw new CaskError(
+      "OVERLOADED",
+      `${READERS_MAX_COUNT} clients are waiting for events on this node: use another one`,
+    );
   }
 }

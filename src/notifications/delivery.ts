@@ -236,7 +236,7 @@ export class Delivery {
     }
     if (this.expiredCount > 0) {
       const why = `the webhook ${target} has not accepted them within CASK_EVENTS_KEEP`;
-      log.error({ target }, `gave up ${this.expiredCount} events of ${source}: ${why}`);
+      log.error({ target }, `dropped ${this.expiredCount} events of ${source}: ${why}`);
       this.expiredCount = 0;
     }
     // The other nodes take each saved change for a sign of life. If the target answers with an error, they would get the same one,

@@ -74,7 +74,7 @@ export class EventReader {
     const endMs = clock.nowMs() + DECISION_WAIT_MS;
     while (isOpen() && clock.nowMs() < endMs) await this.changeSignal.next(INTERNAL_RECORDS, endMs - clock.nowMs() + 1);
     if (isOpen()) await withinLimit(clock, replicator.finishDecisions());
-    if (isOpen()) throw new CaskError("DONT_KNOW", "too few nodes respond to decide a change with a condition");
+    if (isOpen()) throw new CaskError("DONT_KNOW", "too few nodes respond to decide a conditional write");
     return versionVector;
   }
 }

@@ -58,14 +58,14 @@ export class Webhooks {
       this.follow(table);
       this.asOf = recordChanges;
     } catch (error) {
-      this.problems = [`the rules for events can't be read: ${messageOf(error)}`];
+      this.problems = [`the notification rules can't be read: ${messageOf(error)}`];
     }
   };
 
   private follow(table: MetadataStore["table"]): void {
     const sources = table.eventSources().map((source) => ({ source, queues: table.queuesOf(source) }));
     const damaged = sources.filter(({ queues }) => !queues).map(({ source }) => bucketOf(source));
-    this.problems = damaged.map((bucket) => `the disk has damaged the rules for events of ${bucket}: set them again`);
+    this.problems = damaged.map((bucket) => `the notification rules of ${bucket} are damaged on disk: set them again`);
     const wanted = new Map(sources.flatMap(({ queues }) => queues ?? []).map((q) => [`${q.target}/${q.source}`, q]));
     for (const [id, delivery] of this.deliveries) {
       if (wanted.has(id)) continue;
@@ -85,7 +85,7 @@ export class Webhooks {
   /** Returns the state of the queues as this node knows it, without asking peers. */
   status(): EventsStatus {
     const older = this.deliveries.size > 0 ? this.options.replicator.nodesLacking("notifications") : [];
-    const problems = [...this.problems, ...older.map((url) => `changes through ${url} make no events: upgrade it`)];
+    const problems = [...this.problems, ...older.map((url) => `changes through ${url} produce no events: upgrade it`)];
     try {
       return { queues: [...this.deliveries.values()].flatMap((each) => this.backlogs.of(each) ?? []), problems };
     } catch (error) {

@@ -110,7 +110,7 @@ export class CacheObjects {
 }
 
 function exists(): CaskError {
-  return new CaskError("PRECONDITION_FAILED", "the entry exists already");
+  return new CaskError("PRECONDITION_FAILED", "the entry already exists");
 }
 
 /** Removes from the set the blobs of which the node has a replica. */

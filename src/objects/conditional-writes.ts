@@ -48,7 +48,7 @@ export async function observe(
   const object = (await lookup.find(bucket, name).catch(ignoring("NOT_FOUND"))) ?? null;
   if (object && !hasCustomerKey(object)) keyring.keyOf(object); // throws without the key, because the ETag is unknown
   if (isMet(object)) return object === null ? "absent" : etagOf(object);
-  throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the object does not fulfil the conditions");
+  throw new CaskError("PRECONDITION_FAILED", "nothing was changed, because the object does not meet the preconditions");
 }
 
 /**
@@ -74,7 +74,7 @@ export async function proposeWrite(dependencies: Dependencies, write: Conditiona
     }
     observed = await observe(dependencies, write, isMet);
   }
-  throw new CaskError("DONT_KNOW", "nothing was changed, because the object is replaced all the time: try again");
+  throw new CaskError("DONT_KNOW", "nothing was changed, because the object keeps being replaced: try again");
 }
 
 async function proposeOnce(dependencies: Dependencies, change: Omit<ConditionalChange, "from">): Promise<WriteOutcome> {

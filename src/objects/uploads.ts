@@ -149,7 +149,7 @@ export class Uploads {
     const deadlineMs = clock.nowMs() + WAIT_MAX_MS;
     await inTurn(clock, this.editing, `${bucket}/${name}`, async () => {
       while (clock.nowMs() < deadlineMs) if (await attempt()) return;
-      throw new CaskError("DONT_KNOW", "nothing was changed, because the object is changed all the time: try again");
+      throw new CaskError("DONT_KNOW", "nothing was changed, because the object keeps changing: try again");
     });
   }
 

@@ -92,7 +92,7 @@ export function decodeReplicas(body: Buffer, expected: number): Array<Buffer | n
     if (size !== ASK_ALONE) at += size;
   }
   if (copies.length === expected && at === body.length) return copies;
-  throw new CaskError("PEER_FAILED", `sent other blobs than the ${expected} requested ones`);
+  throw new CaskError("PEER_FAILED", `did not send the ${expected} requested blobs`);
 }
 
 /** Body of the response to a batch: `{"copies": [...]}`, in the order of the blobs. */

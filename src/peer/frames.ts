@@ -62,6 +62,6 @@ export async function* decodeFrames(
 export function damagedInTransit(key: Key): CaskError {
   return new CaskError(
     "CORRUPT",
-    `bytes of ${key} were damaged on their way from another node; if this repeats, check the network and the memory`,
+    `bytes of ${key} were damaged in transit from another node; if this repeats, check the network and the memory`,
   );
 }

@@ -181,7 +181,7 @@ function formOf(source: BlobSource, key: Key, boundary: string) {
       yield chunk;
     }
     if (hasher.digest() !== key)
-      throw new CaskError("KEY_MISMATCH", `the bytes to be sent as ${key} have another hash`);
+      throw new CaskError("KEY_MISMATCH", `the bytes to be sent as ${key} do not match that hash`);
     yield tail;
   }
   const headers = {

@@ -45,7 +45,7 @@ export function permissionsOf(
 export function oldSecretAdvice(isNeeded: boolean): string {
   return isNeeded
     ? "Keep CASK_CLUSTER_SECRET_OLD: some keys are not yet encrypted with CASK_CLUSTER_SECRET."
-    : "No key needs CASK_CLUSTER_SECRET_OLD. It may go when all nodes use the new secret.";
+    : "No key needs CASK_CLUSTER_SECRET_OLD. You can remove it once all nodes use the new secret.";
 }
 
 export function missingBucketAdvice(bucket: string): string {

@@ -90,7 +90,7 @@ export async function copySource(exchange: S3Exchange): Promise<ObjectVersion> {
   ]);
   const source = unlocked(exchange, version, SOURCE_KEY_HEADERS);
   if (needsContent(Object.fromEntries(conditions), validatorsOf(version), context.clock.wallMs())) return source;
-  throw new S3Error(412, "PreconditionFailed", "the source does not fulfil the conditions of the request");
+  throw new S3Error(412, "PreconditionFailed", "the source does not meet the request's preconditions");
 }
 
 /** Parses `x-amz-copy-source`. SDKs percent-encode all of it, all but the slashes, or nothing. */

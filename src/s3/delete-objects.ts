@@ -66,7 +66,7 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
       !meetsPreconditions(conditions, isDeleteMarker(version) ? null : validatorsOf(version)) ||
       !isDescribed(storedFormOf(version))
     ) {
-      throw new S3Error(412, "PreconditionFailed", "the version does not fulfil the conditions");
+      throw new S3Error(412, "PreconditionFailed", "the version does not meet the preconditions");
     }
     await objects.history.change(
       version,

@@ -69,7 +69,7 @@ function isUnset({ method }: IncomingMessage, [name, value]: readonly string[]):
 /** Throws KeyTooLongError, by which clients recognise the cause. */
 export function checkLength(key: string): void {
   if (Buffer.byteLength(key) <= OBJECT_KEY_MAX_BYTES) return;
-  throw new S3Error(400, "KeyTooLongError", `at most ${OBJECT_KEY_MAX_BYTES} bytes are possible`, {
+  throw new S3Error(400, "KeyTooLongError", `at most ${OBJECT_KEY_MAX_BYTES} bytes are allowed`, {
     Size: `${Buffer.byteLength(key)}`,
     MaxSizeAllowed: `${OBJECT_KEY_MAX_BYTES}`,
   });

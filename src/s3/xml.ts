@@ -164,5 +164,5 @@ export function malformed(): S3Error {
 /** S3 has no code of its own for a list that is too long. `what`: its items, such as "rules". */
 export function checkCount({ length }: readonly unknown[], maxCount: number, what: string): void {
   if (length <= maxCount) return;
-  throw new S3Error(400, "MalformedXML", `at most ${maxCount} ${what} are possible, not ${length}`);
+  throw new S3Error(400, "MalformedXML", `at most ${maxCount} ${what} are allowed, not ${length}`);
 }

@@ -18,7 +18,7 @@ export async function store(
   if (context.objects.keySelector.clusterEncryptsAll) {
     throw new CaskError(
       "BAD_REQUEST",
-      "a blob by its hash can't be encrypted (CASK_ENCRYPT_ALL): store it in a bucket",
+      "a blob stored by hash can't be encrypted (CASK_ENCRYPT_ALL): store it in a bucket",
     );
   }
   const upload = await uploadOf(req, context, named);

@@ -156,7 +156,7 @@ function notificationsIn(text: string, _bucket: string, { webhooks }: Provided):
   const eventRules = eventRulesIn(parseXml(text, "NotificationConfiguration"));
   for (const { arn, target, events } of eventRules) {
     if (!webhooks.includes(target))
-      throw new Error(`the target ${arn} is no webhook of MINIO_NOTIFY_WEBHOOK_ENDPOINT_… or CASK_WEBHOOKS`);
+      throw new Error(`the target ${arn} is not a webhook in MINIO_NOTIFY_WEBHOOK_ENDPOINT_… or CASK_WEBHOOKS`);
     checkKinds(events);
   }
   return eventRules.length > 0 ? { eventRules } : {};

@@ -16,7 +16,7 @@ import { inspectVolume } from "./takeover.ts";
 export async function dryRun(args: readonly string[], env: Environment, print: (line: string) => void): Promise<void> {
   const [folder, second] = readStart(args, env).folders;
   if (!existsSync(path.join(folder, MINIO_FOLDER)))
-    throw new CaskError("BAD_CONFIG", `${folder} is no MinIO volume: it has no ${MINIO_FOLDER}`);
+    throw new CaskError("BAD_CONFIG", `${folder} is not a MinIO volume: it has no ${MINIO_FOLDER}`);
   const given = serverSettings(
     args,
     isSet(env, "CASK_CLUSTER_SECRET") ? env : { ...env, CASK_CLUSTER_SECRET: "not chosen yet" },

@@ -186,6 +186,6 @@ describe("the conditions of a request", () => {
     expect(ask("if-modified-since", 3_999)).toBe(false);
     expect(ask("if-modified-since", 4_000)).toBe(true);
     expect(ask("if-unmodified-since", 3_999)).toBe(true);
-    expect(() => ask("if-unmodified-since", 4_000)).toThrow("does not fulfil");
+    expect(() => ask("if-unmodified-since", 4_000)).toThrow("does not meet");
   });
 });

@@ -59,7 +59,7 @@ describe("the announcement of a backup", () => {
     await clock.advance(60_000);
     work.resolve({ problems: 0 });
     await done;
-    expect(onNote.mock.calls).toEqual(Array(3).fill(["the cluster did not note this backup: full"]));
+    expect(onNote.mock.calls).toEqual(Array(3).fill(["the cluster did not record this backup: full"]));
   });
 
   test.each(["FORBIDDEN", "PEER_FAILED"] as const)("ends the backup after %s", async (code) => {

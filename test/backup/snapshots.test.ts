@@ -229,7 +229,7 @@ test("names files of other programs among the snapshots, and ignores them", asyn
   const checked = await checkBackup({ target, bytesPerSecond: 1e9, onNote, onProblem: onNote });
   expect(checked.snapshots).toEqual([NAME]);
   expect(checked.problems).toBe(0);
-  expect(onNote.mock.calls).toEqual([[`ignored snapshots/._${NAME}.jsonl.gz: it is no snapshot`]]);
+  expect(onNote.mock.calls).toEqual([[`ignored snapshots/._${NAME}.jsonl.gz: it is not a snapshot`]]);
   expect(await removeOld(target, [])).toEqual({ kept: 1, snapshots: 0, contents: 0 });
 });
 

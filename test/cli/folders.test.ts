@@ -26,7 +26,7 @@ const namesIn = async (place: string) => (await cask(`ls ${place}`)).map((line) 
 const store = (path: string, body = "") => fetch(`${node.url}/files/${path}`, { method: "PUT", body });
 
 test("makes a bucket that clients of S3 find", async () => {
-  expect(await cask("mb one one/")).toEqual(["made the bucket one", "the bucket one exists already"]);
+  expect(await cask("mb one one/")).toEqual(["made the bucket one", "the bucket one already exists"]);
   expect((await fetch(`${node.s3Url}/one`)).status).toBe(200);
 });
 

@@ -209,7 +209,7 @@ describe("cask start", () => {
       ["\nStored a sample at http://127.0.0.1:8080: 2 replicas, key K"],
       ['Fetched it from http://127.0.0.1:8081: "Hello from cask\\n"'],
     ]);
-    await expect(begin().done).rejects.toThrow("8081 returned other bytes");
+    await expect(begin().done).rejects.toThrow("8081 returned different bytes");
   });
 
   test("prints no instructions after Ctrl-C while it waits for the nodes", async () => {

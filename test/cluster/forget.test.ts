@@ -56,7 +56,7 @@ test("finds a member by the beginning of its UUID, if only one begins with it", 
     "self",
     "unknown",
   ]);
-  expect(() => forget.find("1b")).toThrow("1b4e28ba and 1b4f begin with 1b: write more of it");
+  expect(() => forget.find("1b")).toThrow("1b4e28ba and 1b4f begin with 1b: give a longer prefix");
 });
 
 test("notifies each live member once, and returns the members that could not be notified with the reason", async () => {

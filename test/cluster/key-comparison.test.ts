@@ -40,7 +40,7 @@ test("a node with keys names nodes with others or none, and stays open", () => {
   const { closedBecause, differing } = compareKeys(["aa", "bb"], [A, member("b", "bb"), member("c", "cc"), NONE, OLD]);
   expect(closedBecause).toBeNull();
   expect(differing).toEqual([
-    expect.stringMatching(/^http:\/\/c has other access keys/),
+    expect.stringMatching(/^http:\/\/c has different access keys/),
     expect.stringMatching(/^http:\/\/none has no access keys/),
   ]);
 });

@@ -72,7 +72,7 @@ test.each([
   [`CASK_HOST=::1 ${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
   [`CASK_CLUSTER_SECRET=no-line-end${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
   [`CASK_ZONE="a" ${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
-  [`CASK_ACCESS_KEYS="${KEYS}",b:secret-of-b:read`, "line 1: CASK_ACCESS_KEYS goes on after its closing quote"],
+  [`CASK_ACCESS_KEYS="${KEYS}",b:secret-of-b:read`, "line 1: CASK_ACCESS_KEYS continues after its closing quote"],
   [`cask-access-keys=${KEYS}`, "line 1: write CASK_ACCESS_KEYS, with underscores"],
   [`CASK_ACCESS_KEYS=“${KEYS}”`, "line 1: CASK_ACCESS_KEYS has typographic quotes"],
   [`CASK_ZONE="a\nCASK_ACCESS_KEYS="${KEYS}"`, "line 1: the closing quote is missing"],

@@ -77,8 +77,8 @@ describe("a file of keys", () => {
   test.each([
     ["shop:hush:read", "line 3, key shop: expected NAME"],
     ["shop:hush-hush:read:Photos", "line 3, key shop: "],
-    ["boss:hush-hush:read", "line 3, key boss: expected each name once"],
-    ["shop:secret-of-boss:read", "line 3, key shop: expected another secret than that of boss"],
+    ["boss:hush-hush:read", "line 3, key boss: expected unique names"],
+    ["shop:secret-of-boss:read", "line 3, key shop: expected a secret that differs from that of boss"],
     ["hush-hush", "line 3: expected NAME"],
     ["hush-hush:read", "line 3: expected NAME"],
     ["hush-hush:read:photos", "line 3: expected NAME"],

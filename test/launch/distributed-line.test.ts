@@ -91,7 +91,7 @@ test.each([
   {
     late: "its address, and systemd resolves its name",
     answer: ["127.0.0.2"],
-    awaited: "another address than 127.0.0.2",
+    awaited: "an address other than 127.0.0.2",
   },
 ])("a machine waits for minutes if it lacks $late", async ({ answer, awaited }) => {
   const lines: string[] = [];

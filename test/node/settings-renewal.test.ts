@@ -7,7 +7,7 @@ const ALL = "members secrets access stored seals wake sessions viewers";
 
 test.each([
   ["true", { CASK_CLUSTER_SECRET: "the second secret" }, ALL, "reloaded the secrets"],
-  ["true", {}, "", "still the same"],
+  ["true", {}, "", "unchanged"],
   ["accept", { CASK_ACCESS_KEYS: "app:secret-of-app:read" }, ALL, "reloaded the secrets"],
   ["accept", { CASK_CLUSTER_SECRET: "the second secret" }, "", "only a restart"],
 ])(

@@ -130,7 +130,7 @@ test("a node without notifications is reported, and blocks new rules and the cha
   exchange.answerFetch = async (request) =>
     JSON.parse(JSON.stringify([...(await answer(request))]).replaceAll('"hasEvents":true,', ""));
   await put("a");
-  expect(webhooks.status().problems).toEqual(["changes through 1 make no events: upgrade it"]);
+  expect(webhooks.status().problems).toEqual(["changes through 1 produce no events: upgrade it"]);
   await expect(site.finish(node.objects.feed.open(BUCKET, "now"))).rejects.toThrow("upgrade them first: 1");
   const eventRules = node.table.eventRules(BUCKET);
   await expect(site.finish(node.objects.bucketRequests.set("other", { eventRules }))).rejects.toThrow("upgrade them");

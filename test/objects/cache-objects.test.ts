@@ -116,7 +116,7 @@ describe("an entry", () => {
     await expect(uploading).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
     expect(a.metastore.table.uploads("docs")).toEqual([]);
     expect(await a.textOf(a.current())).toBe("first");
-    await expect(a.cacheObjects.put(OBJECT, true, UNREAD_BODY, signal)).rejects.toThrow("exists already");
+    await expect(a.cacheObjects.put(OBJECT, true, UNREAD_BODY, signal)).rejects.toThrow("already exists");
   });
 
   test("succeeds if it is published during its upload, and fails if it is abandoned", async () => {

@@ -132,7 +132,7 @@ async function putEntry(exchange: ObjectExchange, bucket: string, entry: CacheEn
   } catch (error) {
     if (!isImmutable) throw error;
     if (hasCode(error, "PRECONDITION_FAILED")) {
-      return sendJson(res, 409, { error: { code: error.code, message: "the entry exists already" } });
+      return sendJson(res, 409, { error: { code: error.code, message: "the entry already exists" } });
     }
     // Nx ends a build at every status but 200, 403 and 409. `cacheError` converts the faults of nodes.
     throw error instanceof CaskError && STATUS_OF_CODE[error.code] < 500 ? notCached(error) : error;

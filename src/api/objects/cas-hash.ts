@@ -43,7 +43,7 @@ export function checkedCasUpload(body: Upload, expected: string): Upload {
 }
 
 function mismatch(): CaskError {
-  return new CaskError("KEY_MISMATCH", "the body does not have the hash in its key");
+  return new CaskError("KEY_MISMATCH", "the body does not match the hash in its key");
 }
 
 /** Hashes the first `sizeBytes` of a staged blob. The rest is cask's footer. */

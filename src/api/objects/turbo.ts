@@ -32,7 +32,7 @@ export async function queryArtifacts(
   const { hashes } = parseJsonObject(await readBody(req, context));
   const areValid = Array.isArray(hashes) && hashes.length <= HASHES_MAX_COUNT;
   if (!areValid || !hashes.every((hash) => typeof hash === "string")) {
-    throw new CaskError("BAD_REQUEST", `hashes: expected at most ${HASHES_MAX_COUNT} texts`);
+    throw new CaskError("BAD_REQUEST", `hashes: expected at most ${HASHES_MAX_COUNT} strings`);
   }
   const found = hashes.map(async (hash: string) => [hash, artifactJson(await find(turboName(hash)))] as const);
   sendJson(res, 200, Object.fromEntries(await Promise.all(found)));

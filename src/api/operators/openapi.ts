@@ -289,7 +289,7 @@ const newKey = {
   right: { enum: GRANTED_RIGHTS },
   buckets: {
     ...text,
-    description: "`*`, `BUCKET` or `BUCKET/PREFIX/`, each perhaps with `:RIGHT`, and commas between them",
+    description: "`*`, `BUCKET` or `BUCKET/PREFIX/`, each optionally with `:RIGHT`, separated by commas",
   },
   for: { ...text, description: "When the key expires, such as `90d`" },
   policies: text,

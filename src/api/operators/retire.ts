@@ -34,7 +34,7 @@ async function aboutSpace(context: OperatorContext, retired: string, survey: Sur
   if (!shortfallBytes) return [];
   return [
     `The other machines lack about ${formatBytes(shortfallBytes)} for its replicas. ` +
-      "Add space now: repair may use nearly all that is left, and old history gives way to it.",
+      "Add space now: repair may use nearly all that is left, and old history is deleted to make room.",
   ];
 }
 

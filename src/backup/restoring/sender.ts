@@ -58,7 +58,7 @@ export class Sender {
       sentBlobs.count++;
     }
     const isStored = await this.blobRoute.use((route) => this.request("PUT", pathTo(route, key), body));
-    if (!isStored) throw new CaskError("DELETED", "an operator deleted these bytes for ever");
+    if (!isStored) throw new CaskError("DELETED", "an operator has permanently deleted this blob");
   }
 
   /** If the target can't be read, rejects with its error, and the node stores nothing. */

@@ -32,7 +32,7 @@ export async function readCatalog(
   for await (const entry of inOrder(await listSnapshots(target), CONCURRENCY, read)) {
     if (!entry) continue;
     if (entry.error?.code === "CORRUPT" && !hasGeneratedName(entry)) {
-      onForeign?.(`ignored ${snapshotPath(entry.name)}: it is no snapshot`);
+      onForeign?.(`ignored ${snapshotPath(entry.name)}: it is not a snapshot`);
     } else if (entry.error) {
       // An unreadable snapshot has no known number, so it stays behind the one that precedes it by name.
       entries.push({ ...entry, number: entries.at(-1)?.number ?? 0 });

@@ -108,7 +108,7 @@ export class Offers {
   }
 
   private describe(point: Omit<RestorePoint, "added" | "overwritten" | "removed">, { cluster }: Candidate): string {
-    const facts = [formatCount(point.files, "file"), formatBytes(point.bytes)];
+    const facts = [formatCount(point.files, "object"), formatBytes(point.bytes)];
     if (point.blobs > 0) facts.push(formatCount(point.blobs, "blob"));
     facts.push(cluster === this.ownCluster ? "from this cluster" : "from another cluster, or lost disks");
     return `  ${optionsOf(point)}  ${facts.join(", ")}`;

@@ -8,7 +8,7 @@ export const SERVER_FLAGS: Readonly<Record<string, string>> = {
   "--console-address <[host]:port>": "the address of the console (default :9001; any free port if S3 is not at 9000)",
   "-S, --certs-dir <folder>": "the folder with public.crt and private.key (default ~/.minio/certs)",
   "-q, --quiet": "log only warnings and errors",
-  "--new-cluster": "found a cluster although some machines do not answer",
+  "--new-cluster": "create a new cluster even if some machines do not respond",
   "--dry-run": "report what cask would copy from a MinIO volume, and exit",
 };
 
@@ -23,7 +23,7 @@ machines by URL, and run the same line on each (see docs/clusters.md).
 
 ${FLAG_LINES.join("\n")}
 
-MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are the admin key. CASK_… variables work too, and win.
+MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are the admin key. CASK_… variables work too, and take precedence.
 `;
 
 const OPTIONS = {

@@ -83,7 +83,10 @@ const UNSUPPORTED_VARIABLES: readonly { readonly names: RegExp; readonly why: st
     names: /^MINIO_IDENTITY_OPENID_/,
     why: "cask has one issuer, and reads only its CONFIG_URL, CLIENT_ID and CLAIM_NAME",
   },
-  { names: /^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/, why: "cask asks no other service who may do what" },
+  {
+    names: /^MINIO_(IDENTITY|POLICY|ACCESS_MANAGEMENT)_/,
+    why: "cask does not delegate authorization to another service",
+  },
   { names: /^MINIO_AUDIT_/, why: "cask writes its audit log only to a file: set CASK_AUDIT_LOG" },
   { names: /^MINIO_WORM$/, why: "use object lock instead" },
   { names: /^MINIO_CERT_PASSWD$/, why: "cask needs a private key without a password" },

@@ -120,7 +120,7 @@ export async function sendPatiently(url, sending, onWait) {
       const endMs = performance.now() + OFFLINE_MAX_MS;
       while (!(await isReachable())) {
         if (performance.now() > endMs) throw new Offline("the node does not respond");
-        onWait("No connection to the node. This goes on when it is back.");
+        onWait("No connection to the node. This resumes when it is back.");
         await pause(OFFLINE_RETRY_MS, sending.signal);
       }
     }

@@ -49,6 +49,6 @@ function stateOf({ chosen: { name, file, parts }, sentBytes, storedBytes }) {
   const sent =
     sentBytes < file.size
       ? `${formatBytes(sentBytes)} of ${formatBytes(file.size)} sent`
-      : "sent, the nodes write it to their disks";
+      : "sent; the nodes are writing it to disk";
   return `${name}: ${sent}${parts ? `, ${formatBytes(storedBytes)} stored with replicas` : ""}`;
 }

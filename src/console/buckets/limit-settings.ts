@@ -69,7 +69,7 @@ function quotaForm(fields: URLSearchParams, fault: Html | false): Html {
 }
 
 function cacheForm(fields: URLSearchParams, fault: Html | false): Html {
-  const hint = "If the bucket is larger already, cask says how many objects go, and asks first.";
+  const hint = "If the bucket is larger already, cask says how many objects would be deleted, and asks first.";
   return amount(fields, { name: "max", label: "Delete old objects above", empty: "no limit", hint }, BYTE_UNITS, fault);
 }
 

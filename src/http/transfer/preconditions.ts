@@ -103,7 +103,7 @@ export function needsContent(
   nowMs = Number.POSITIVE_INFINITY,
 ): boolean {
   if (!meetsPreconditions(asked, validators)) {
-    throw new CaskError("PRECONDITION_FAILED", "the content does not fulfil the conditions of the request");
+    throw new CaskError("PRECONDITION_FAILED", "the content does not meet the request's preconditions");
   }
   const { "if-none-match": noneMatch, "if-modified-since": since } = asked;
   if (noneMatch !== undefined) return !hasWeakTag(noneMatch, validators);

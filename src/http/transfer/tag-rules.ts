@@ -10,7 +10,8 @@ export function problemOfTags(pairs: readonly (readonly [key: string, value: str
   for (const [key, value] of pairs) {
     const isValid = key !== "" && key.length <= KEY_MAX_CHARS && value.length <= VALUE_MAX_CHARS;
     if (!isValid) return `keys have 1 to ${KEY_MAX_CHARS} characters, and values at most ${VALUE_MAX_CHARS}`;
-    if (/[^\p{L}\p{Z}\p{N}_.:/=+\-@]/u.test(key + value)) return "letters, digits, spaces and _.:/=+-@ are possible";
+    if (/[^\p{L}\p{Z}\p{N}_.:/=+\-@]/u.test(key + value))
+      return "only letters, digits, spaces and _.:/=+-@ are allowed";
   }
   return null;
 }

@@ -218,7 +218,7 @@ function fieldsOf(value: unknown, what: string): Fields {
 function textsOf(value: unknown, what: string): string[] {
   const all = [value].flat();
   if (all.length > 0 && all.every((each) => typeof each === "string")) return all;
-  throw refusal(`${what}: expected a text, or a list of texts`);
+  throw refusal(`${what}: expected a string or a list of strings`);
 }
 
 function assertNone(others: Fields): void {

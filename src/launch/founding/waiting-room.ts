@@ -17,8 +17,8 @@ const LIVENESS_PATHS = ["/healthz", "/minio/health/live"];
 /** Answers at the ports of a machine that can't serve yet: other machines learn that, and clients get 503. */
 export class WaitingRoom {
   /** Shown by `cask status`, and in a browser. */
-  reason = "this machine looks for its cluster";
-  reasonForS3 = "This server waits for the other machines of its cluster. Its log names them.";
+  reason = "this machine is looking for its cluster";
+  reasonForS3 = "This server is waiting for the other machines of its cluster. Its log names them.";
   private readonly servers: readonly HttpServer[];
   private readonly certificates: Certificates;
 

@@ -229,7 +229,7 @@ export class MachineLayout {
     if (path.resolve(stateFolder) !== path.join(folder, OWN_FOLDER) && existsSync(folder)) {
       // The folder may be a MinIO volume that is mounted read-only.
       await saveLocation(folder, stateFolder).catch((error: unknown) => {
-        log.warn({}, `could not note in ${folder} that its data is in ${stateFolder}: ${messageOf(error)}`);
+        log.warn({}, `could not record in ${folder} that its data is in ${stateFolder}: ${messageOf(error)}`);
       });
     }
     if (drive.isConfirmed) await rm(path.join(folder, REBUILD_MARKER), { force: true });

@@ -137,7 +137,10 @@ export class MetadataAntiEntropy {
     const damaged = expected.filter((version) => metastore.table.isDamaged(version));
     if (damaged.length === 0) return;
     const names = damaged.slice(0, 3).map(({ bucket, name }) => `${bucket}/${name}`);
-    log.error({ names }, `the disk has damaged ${damaged.length} entries of the metadata database: they are restored`);
+    log.error(
+      { names },
+      `${damaged.length} entries of the metadata database are damaged on disk, and are being restored`,
+    );
     await metastore.write("restoreDamaged", damaged);
   }
 }

@@ -143,7 +143,8 @@ export class Decider {
   async decide(change: ConditionalChange): Promise<number> {
     const { exchange, view, clock } = this.options;
     if (change.id !== null && change.from !== view().self) await exchange.fetchFrom(change.from); // the pending version
-    if (this.waiting.length >= WAITING_MAX_COUNT) throw new CaskError("OVERLOADED", "too many conditions are waiting");
+    if (this.waiting.length >= WAITING_MAX_COUNT)
+      throw new CaskError("OVERLOADED", "too many conditional writes are waiting");
     const waiting = { change, endMs: clock.nowMs() + WAIT_MAX_MS / 2, ...Promise.withResolvers<number>() };
     this.waiting.push(waiting);
     this.running ??= this.decideAll();
@@ -272,5 +273,5 @@ function scopeOf({ bucket, name, isOfHistory = false }: Condition): KeyScope {
 }
 
 function overtaken(): CaskError {
-  return new CaskError("DONT_KNOW", "another node began to decide about conditions at the same time: try again");
+  return new CaskError("DONT_KNOW", "another node began to coordinate conditional writes at the same time: try again");
 }

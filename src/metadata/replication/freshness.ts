@@ -130,7 +130,7 @@ export class Freshness {
    */
   lacking(scope: PullScope, hasAnswered: HasAnswered): string[] {
     const { members, exchange, view } = this.options;
-    if (!members.areKnown) return ["the members that this node has not met yet"];
+    if (!members.areKnown) return ["the members that this node has not contacted yet"];
     const links = scope === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
     const silent = links.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
     const ownCount = Number(!members.isComplete && members.isListed);

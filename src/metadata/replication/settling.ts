@@ -113,7 +113,10 @@ export class Settling {
     if (copies === "quorum" || copies === "majority") await waitForStragglers(this.mayLeaveBehind());
     if (!(await (copies === "read" ? until(isEnough, PATIENCE_MS, lenientClock()) : until(isEnough, WAIT_MAX_MS)))) {
       const others = this.reasonsOf(exchange.all.filter((link) => !confirmed.has(link)));
-      throw tooFew(`${confirmed.size + 1} nodes noted the change, ${this.needed} are needed (${this.setting})`, others);
+      throw tooFew(
+        `${confirmed.size + 1} nodes stored the change, ${this.needed} are needed (${this.setting})`,
+        others,
+      );
     }
     for (const { link, endMs } of leases) {
       const restMs = () => (confirmed.has(link) ? 0 : Math.min(endMs, link.givenUntilMs) - clock.nowMs());

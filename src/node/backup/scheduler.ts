@@ -187,7 +187,7 @@ export class BackupScheduler {
     this.nextRenewalMs = clock.nowMs() + 1.5 * this.renewMs;
     const store = () => metastore.records.put(PROGRESS, keyOf(this.target), { progress });
     await replicator.write({ needs: "nothing", quorum: 1, store }).catch((error: unknown) => {
-      log.warn({ err: error }, `could not record the progress of the backup, which goes on: ${messageOf(error)}`);
+      log.warn({ err: error }, `could not record the progress of the backup, which continues: ${messageOf(error)}`);
     });
   }
 }

@@ -70,7 +70,7 @@ export class AccessTimes {
     const uses = new Map(this.unwritten);
     this.unwritten.clear();
     metastore.write("use", uses).catch((error: unknown) => {
-      log.debug({ err: error }, `could not note which objects were used: ${messageOf(error)}`);
+      log.debug({ err: error }, `could not record which objects were used: ${messageOf(error)}`);
     });
   }
 }

@@ -76,7 +76,8 @@ export class ImportedVersions {
     return replicator.read(() => {
       const { since } = claims.claimOf(bucket);
       const isUnversioned = isVersioned === undefined;
-      if (isUnversioned === buckets.hasVersioning(bucket)) throw refused("its bucket has another versioning in cask");
+      if (isUnversioned === buckets.hasVersioning(bucket))
+        throw refused("its bucket has a different versioning state in cask");
       if (!isVersioned) return { id: metastore.newId(), nonce: undefined, isUnversioned };
       const id = importedId(version, foreignId);
       const row = metastore.table.version(id);

@@ -76,7 +76,7 @@ export class History {
     const isKept = isObject && (found.state === "live" || found.changedMs > horizonMs);
     if (isKept && !found.details.parts.some(({ key }) => metastore.isDeleted(key)))
       return this.options.keyring.reveal(found);
-    throw new CaskError("NOT_FOUND", "the object has no such version, or its bytes are not kept any more");
+    throw new CaskError("NOT_FOUND", "the object has no such version, or its data is no longer kept");
   }
 
   /** Returns the version that was current at a time. Rejects with NOT_FOUND, or DONT_KNOW if clocks were skewed then. */
@@ -93,7 +93,7 @@ export class History {
       );
     }
     if (found) return this.options.keyring.reveal(found);
-    const why = atMs < this.keptSinceMs(bucket) ? ", or its bytes are not kept any more" : "";
+    const why = atMs < this.keptSinceMs(bucket) ? ", or its data is no longer kept" : "";
     throw new CaskError("NOT_FOUND", `${bucket} had no object with this key at that time${why}`);
   }
 

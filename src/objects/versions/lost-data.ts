@@ -141,5 +141,5 @@ function ended(): CaskError {
 }
 
 function otherBytes(): CaskError {
-  return new CaskError("KEY_MISMATCH", "the lost version had other bytes than the saved one");
+  return new CaskError("KEY_MISMATCH", "the lost version had different content from the saved one");
 }

@@ -79,7 +79,7 @@ export function parseCredential(text: string, date: string, malformed: (what: st
   if (accessKey === undefined || region === undefined || named !== service) {
     throw malformed(`the credential must have the form KEY/YYYYMMDD/REGION/${service}/aws4_request`);
   }
-  if (day !== date.slice(0, 8)) throw malformed("the credential has another date than the signature");
+  if (day !== date.slice(0, 8)) throw malformed("the dates of the credential and the signature differ");
   return { accessKey, region };
 }
 

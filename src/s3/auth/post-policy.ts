@@ -92,7 +92,7 @@ function parsed(text: string): { expiration: string; conditions: readonly unknow
     const { expiration, conditions } = JSON.parse(asJson(Buffer.from(text, "base64").toString("utf8")));
     if (typeof expiration === "string" && Array.isArray(conditions)) return { expiration, conditions };
   } catch (_notJson) {
-    throw malformed("it is no JSON in base64");
+    throw malformed("it is not base64-encoded JSON");
   }
   throw malformed("expiration or conditions are missing");
 }

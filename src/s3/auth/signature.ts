@@ -29,9 +29,14 @@ export function secretFor(access: Pick<Access, "keyOf">): (accessKey: string) =>
   return (accessKey) => {
     const key = access.keyOf(accessKey);
     if (key) return key.secret;
-    throw new S3Error(403, "InvalidAccessKeyId", "neither CASK_ACCESS_KEYS nor `cask key list` has this name", {
-      AWSAccessKeyId: accessKey,
-    });
+    throw new S3Error(
+      403,
+      "InvalidAccessKeyId",
+      "no usable access key has this name: see CASK_ACCESS_KEYS and `cask key list`",
+      {
+        AWSAccessKeyId: accessKey,
+      },
+    );
   };
 }
 

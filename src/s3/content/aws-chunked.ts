@@ -101,10 +101,10 @@ class Decoder {
     const signature = trailers.get(TRAILER_SIGNATURE) ?? "";
     trailers.delete(TRAILER_SIGNATURE);
     if ([...trailers.keys()].sort().join() !== [...announced].sort().join()) {
-      throw new S3Error(400, "MalformedTrailerError", "the headers behind the body differ from x-amz-trailer");
+      throw new S3Error(400, "MalformedTrailerError", "the trailing headers differ from x-amz-trailer");
     }
     if (announced.length === 0) return;
-    if (isSigned && !/^[0-9a-f]{64}$/.test(signature)) throw incomplete("the signature behind it is malformed");
+    if (isSigned && !/^[0-9a-f]{64}$/.test(signature)) throw incomplete("the trailer's signature is malformed");
     this.chain?.expectTrailer([...trailers].map(([name, value]) => `${name}:${value}\n`).join(""), signature);
   }
 
@@ -156,7 +156,7 @@ function chunkHead(line: string, isSigned: boolean): { size: number; signature: 
   const pattern = isSigned ? /^([0-9a-f]{1,12});chunk-signature=([0-9a-f]{64})$/i : /^([0-9a-f]{1,12})$/i;
   const [, digits, signature = ""] = pattern.exec(line) ?? [];
   if (digits !== undefined) return { size: Number.parseInt(digits, 16), signature };
-  throw incomplete("the head of a chunk is malformed");
+  throw incomplete("a chunk header is malformed");
 }
 
 function incomplete(what: string): S3Error {

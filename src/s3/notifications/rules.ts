@@ -25,7 +25,7 @@ export const putNotification: Answer = async (exchange) => {
   const silent = checkAddedRules(exchange.context, bucket, rules);
   await changeSettings(exchange, { eventRules: rules.length > 0 ? rules : undefined });
   if (silent)
-    log.info({ bucket }, `a rule of ${bucket} asks for ${silent}, but reads make no events: see CASK_AUDIT_LOG`);
+    log.info({ bucket }, `a rule of ${bucket} asks for ${silent}, but reads produce no events: see CASK_AUDIT_LOG`);
   sendEmpty(exchange, 200);
 };
 

@@ -186,7 +186,7 @@ function tagsIn(conditions: Elements): (readonly [key: string, value: string])[]
     return [textIn(Key) ?? "", textIn(Value) ?? ""] as const;
   });
   if (tags.some(([key]) => key === "") || new Map(tags).size < tags.length) {
-    throw refusal("each tag of a rule needs a key of its own");
+    throw refusal("the tags of a rule must have different keys");
   }
   if (tags.every(([key, value]) => key.length <= KEY_MAX_CHARS && value.length <= VALUE_MAX_CHARS)) return tags;
   throw refusal(`the key of a tag has at most ${KEY_MAX_CHARS} characters, and its value at most ${VALUE_MAX_CHARS}`);

@@ -72,7 +72,7 @@ export class AuditFile {
     if (this.waiting.length < WAITING_MAX_CHARS) this.waiting += this.lineOf(fields);
     else {
       this.droppedCount++;
-      if (this.gapCount++ === 0) this.services.log.error({}, "the audit log drops lines: check its disk");
+      if (this.gapCount++ === 0) this.services.log.error({}, "the audit log is dropping lines: check its disk");
     }
     this.writing ??= this.writeAll();
   }

@@ -72,7 +72,7 @@ export async function* downloadStream(body: Readable, clock: Clock, idleMs: numb
   const iterator = body[Symbol.asyncIterator]();
   try {
     while (true) {
-      const cancel = clock.timer(idleMs, () => body.destroy(new Error("S3 sends no more bytes")));
+      const cancel = clock.timer(idleMs, () => body.destroy(new Error("S3 has stopped sending data")));
       const { done, value } = await iterator.next().finally(cancel);
       if (done) return;
       yield value as Buffer;

@@ -93,7 +93,7 @@ check("keeps all that a takeover keeps, only reads, and downloads nothing in a d
   const downloads = () => relay.requests.splice(0).filter((line) => /^GET \/(?!minio)\w+\//.test(line));
 
   const dryRun = await importFully(relay, cask, "--dry-run");
-  expect(dryRun.output).toContain("The space suffices");
+  expect(dryRun.output).toContain("There is enough space");
   expect(downloads()).toEqual([]);
   expect((await cask.s3.listBuckets()).Buckets ?? []).toEqual([]);
   expect((await cask.send("GET /", "", {}, keyOf("shop"))).code).toBe("InvalidAccessKeyId");
@@ -524,7 +524,7 @@ check("a backup restores what was imported, and a later import brings back nothi
   await restored.cask("restore", target);
   expect(await record(restored)).toEqual(await record(cask));
 
-  expect((await importPartly(minio, restored)).output).toContain("by a restore or a takeover");
+  expect((await importPartly(minio, restored)).output).toContain("from a restore or a takeover");
   expect((await restored.send("GET /removed")).status).toBe(404);
   await importPartly(minio, restored, "removed");
   expect((await restored.send("GET /removed")).status).toBe(200);

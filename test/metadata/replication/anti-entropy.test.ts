@@ -66,7 +66,7 @@ test("corrupt rows are restored from a peer, and reported", async () => {
   expect(idsOf(own, names)).toEqual(idsOf(other, names));
   expect(logged).toHaveBeenCalledWith(
     { names: ["docs/a", "docs/b", "docs/c"] },
-    "the disk has damaged 4 entries of the metadata database: they are restored",
+    "4 entries of the metadata database are damaged on disk, and are being restored",
   );
   await comparison.step();
   expect(asked).toEqual([0, 5, 0]);

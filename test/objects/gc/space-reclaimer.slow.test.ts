@@ -62,7 +62,7 @@ test("the oldest deleted objects make room, but not those of the last day or of 
   const areKept = await fullNode("true");
   expect(await send("PUT", "docs/new", Buffer.alloc(4 * MIB))).toBe(201);
   expect(await areKept()).toEqual([true, false, true, true]);
-  expect(await (await fetch(`${node.url}/status/?notices`)).text()).toContain("the history gave way");
+  expect(await (await fetch(`${node.url}/status/?notices`)).text()).toContain("old history was deleted");
   expect(await send("PUT", "docs/large", Buffer.alloc(20 * MIB))).toBe(507);
   expect(await areKept()).toEqual([true, false, true, true]); // it could never fit
   expect(await send("PUT", "docs/smaller", Buffer.alloc(12 * MIB))).toBe(201);

@@ -103,7 +103,7 @@ function aboutHistory({ names }: Status): Notice[] {
   }
   const keptSeconds = names.history_shortened_to_seconds;
   if (keptSeconds !== undefined) {
-    const summary = "The disk was nearly full, so the history gave way.";
+    const summary = "The disk was nearly full, so old history was deleted.";
     const remedy = `Buckets can go back ${formatSeconds(keptSeconds)}. Add space to keep more (CASK_HISTORY_GIVES_WAY).`;
     notices.push(notice("warn", "history_shortened", summary, remedy));
   }
@@ -128,7 +128,7 @@ function aboutMetadata(status: Status): Notice[] {
     const remedy = "Only the other nodes take uploads of objects meanwhile.";
     notices.push({ ...notice("warn", "fetching_metadata", summary, remedy), subject: "backlog" });
   } else if (isFetchingMetadata(status)) {
-    const summary = "This node fetches object metadata from the others.";
+    const summary = "This node is fetching object metadata from the others.";
     const remedy = "It needs an answer from each: start those that are down, or remove them.";
     notices.push(notice("warn", "fetching_metadata", summary, remedy));
   }
