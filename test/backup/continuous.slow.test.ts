@@ -573,7 +573,7 @@ describe("a restore", () => {
   test("offers the states before and after many small deletions", async () => {
     const { clients, round, saved } = await setUp();
     for (let i = 0; i < 7; i++) await clients.remove(i % 2 ? "docs" : "later", `lasting/${i}`).then(round);
-    await expect(saved()).rejects.toThrow(/--at \S+ {2}5 files.*after the loss.*\n.*--at \S+ {2}12 files/);
+    await expect(saved()).rejects.toThrow(/--at \S+ {2}5 objects.*after the loss.*\n.*--at \S+ {2}12 objects/);
     expect((await saved(NOW)).has("docs/lasting/1")).toBe(false);
   });
 
@@ -603,7 +603,7 @@ describe("a restore", () => {
     const successor = await newServer(target, 2);
     await successor.site.skip(HOUR_MS);
     await successor.clients.put("docs", "probe").then(() => successor.runner.backUp());
-    await expect(saved()).rejects.toThrow(/13 files, .*1 blob, .*with 10 of the missing/);
+    await expect(saved()).rejects.toThrow(/13 objects, .*1 blob, .*with 10 of the missing/);
   });
 
   async function withRestoredCopy() {

@@ -65,7 +65,7 @@ test("after a loss, all earlier snapshots stay until a person agrees, and the da
   expect(site.notes.at(-2)).toContain(`lacks many objects of the snapshot ${before[1]}, or`);
   expect(await notices()).toContain("--accept-loss");
   await expect(site.restore()).rejects.toThrow(
-    `Choose:\n  --snapshot ${before[1]}  3 files, 18 bytes, from this cluster: before the loss, with 2 of the missing\n  --snapshot ${after[3]}  4 files`,
+    `Choose:\n  --snapshot ${before[1]}  3 objects, 18 bytes, from this cluster: before the loss, with 2 of the missing\n  --snapshot ${after[3]}  4 objects`,
   );
   expect(await site.backUp("1d", { acceptsLoss: true })).toMatchObject({ shrunk: false });
   const later = await nights(site, 3);
@@ -187,7 +187,7 @@ test("a cluster that shrinks in small steps keeps its larger snapshots, and a re
   }
   await nights(site, 3);
   expect(await listSnapshots(target)).toContain(good);
-  await expect(site.restore()).rejects.toThrow(`Choose:\n  --snapshot ${good}  8 files`);
+  await expect(site.restore()).rejects.toThrow(`Choose:\n  --snapshot ${good}  8 objects`);
   await site.backUp("1d", { acceptsLoss: true });
   expect(await listSnapshots(target)).not.toContain(good);
 });

@@ -3,8 +3,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { brotliDecompressSync } from "node:zlib";
-import { observe, type ReleasedData } from "../support/compatibility/released-data.ts";
+import { BACKUP_PASSWORD, observe, type ReleasedData, startImportSource } from "../support/compatibility/released-data.ts";
 import { fixtureOf, RELEASES } from "../support/compatibility/releases.ts";
+import { importFully } from "../support/import/command.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { type PackedFolder, unpackFolder } from "../support/storage/packed-folder.ts";
 import { CASK, Server } from "../support/takeover/server.ts";
@@ -78,3 +79,30 @@ test.each(RELEASES.filter((release) => release !== "0.5.0"))(
     expect(await observe(server)).toMatchObject(observed);
   },
 );
+
+describe.each(RELEASES.filter((release) => dataOf(release).encryptedBackup))("release %s", (release) => {
+  const { env, drive, encryptedBackup } = dataOf(release);
+
+  test("its encrypted backup restores everything, but only with its password", async () => {
+    const server = await Server.start(CASK, await folders.make(), env);
+    const target = await unpacked(encryptedBackup!.target);
+    await expect(server.cask("restore", target, "--keys")).rejects.toThrow("is encrypted");
+    Object.assign(server.cliVariables, { CASK_BACKUP_PASSWORD: BACKUP_PASSWORD });
+    await server.cask("restore", target, "--keys");
+    expect(await observe(server)).toMatchObject(encryptedBackup!.observed);
+  });
+
+  test("an import that it has begun continues, and copies only what is new", async () => {
+    const server = await Server.start(CASK, await unpacked(drive), env);
+    const { provider, bucket } = await startImportSource();
+    try {
+      bucket.objects.set("changed", { body: "second" }).delete("deleted");
+      const { totals } = await importFully(provider, server, "--delete");
+      expect(totals).toMatchObject({ listed: 2, copied: 1 });
+    } finally {
+      provider.close();
+    }
+    expect((await server.send("GET /imported/changed")).body).toBe("second");
+    expect((await server.send("GET /imported/deleted")).status).toBe(404);
+  });
+});

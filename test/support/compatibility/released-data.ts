@@ -1,5 +1,6 @@
 /** Shared by `test/fixtures/write-release-data.ts` and the test that opens its result. */
 import { hash } from "node:crypto";
+import { Provider } from "../import/provider.ts";
 import { SSE_C } from "../metadata/saved-folder.ts";
 import type { PackedFolder } from "../storage/packed-folder.ts";
 import { keyOf, record } from "../takeover/sample.ts";
@@ -13,12 +14,23 @@ export interface ReleasedData {
   readonly backup: PackedFolder;
   /** A target of CASK_BACKUP, in which only change files have what cask itself stored. From 0.6.0 on. */
   readonly continuousBackup?: PackedFolder;
+  /** A backup with the password BACKUP_PASSWORD, and what `observe` returned at its time. From 0.8.0 on. */
+  readonly encryptedBackup?: { readonly target: PackedFolder; readonly observed: Record<string, unknown> };
   /** What `observe` returned for the released server. */
   readonly observed: Record<string, unknown>;
 }
 
 /** Stored by its hash. From 0.7.0 on. */
 export const STANDALONE_BLOB = "a blob without an object";
+
+export const BACKUP_PASSWORD = "the password of a released backup";
+
+/** Starts the source of the bucket `imported`, which the drive has from 0.8.0 on. It gets another port each time. */
+export async function startImportSource() {
+  const provider = await Provider.start();
+  const bucket = provider.add("imported", { kept: "kept", changed: "first", deleted: "deleted" });
+  return { provider, bucket };
+}
 
 export const SSE_C_PATH = "/native/sse-c";
 
