@@ -13,17 +13,11 @@ export interface Segment {
   readonly from: string;
   readonly to: string;
   readonly order: readonly string[];
-}
-
-/** Computes an order when it is used: all at once would block requests for too long. */
-export function segmentOf(from: string, to: string, order: () => readonly string[]): Segment {
-  return {
-    from,
-    to,
-    get order() {
-      return order();
-    },
-  };
+  /**
+   * Only on the ring: the nodes that have a point at `to`, which is nearly always one. Before zones are applied, `order`
+   * consists of these, then those of the next segment, and so on.
+   */
+  readonly nodesAtEnd?: readonly string[];
 }
 
 /** A pure function of the key and the list of nodes. */

@@ -1,67 +1,123 @@
 import { hash } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import { hexOf, type Key } from "../core/key.ts";
-import { type PlacedNode, type Placement, type Segment, segmentOf } from "./placement.ts";
+import { OrderCache } from "./order-cache.ts";
+import type { PlacedNode, Placement, Segment } from "./placement.ts";
 
-interface Point {
-  readonly hex: string;
-  readonly uuid: string;
+/** All points in ascending order. A ring of 1,000 nodes has 128,000, so there is no object for each. */
+interface Points {
+  readonly hexes: readonly string[];
+  /** The node of each point, as an index into the sorted UUIDs. */
+  readonly nodeIndexes: Uint32Array;
 }
+
+/** So many hexadecimal digits fit into 32 bits. */
+const LEADING_DIGITS = 8;
 
 /** Go Cask's ring: points at hex(sha1(uuid + i)). A key starts at the next greater point. */
 export class Ring implements Placement {
-  private readonly points: readonly Point[];
-  private readonly hexes: readonly string[];
-  private readonly nodeCount: number;
+  private readonly nodes: readonly PlacedNode[];
+  /** Each node once, in ascending order. */
+  private readonly uuids: readonly string[];
   /** The zone of each node, if they all have one. */
   private readonly zones: ReadonlyMap<string, string> | null;
-  private readonly orders: Array<readonly string[] | undefined>;
+  private readonly orders: OrderCache;
+  private sorted: Points | undefined;
   private cut: readonly Segment[] | undefined;
 
   constructor(nodes: readonly PlacedNode[]) {
-    this.points = nodes.flatMap(pointsOf).sort(byPosition);
-    this.hexes = this.points.map((point) => point.hex);
+    this.nodes = [...nodes];
+    this.uuids = [...new Set(nodes.map((node) => node.uuid))].sort();
     this.zones = zonesOf(nodes);
-    this.nodeCount = new Set(nodes.map((node) => node.uuid)).size;
-    this.orders = new Array(this.points.length);
+    this.orders = new OrderCache(countPoints(nodes), (index) => this.walkFrom(index));
   }
 
   order(key: Key): readonly string[] {
-    if (this.points.length === 0) return [];
-    return this.orderFrom(this.firstAfter(hexOf(key)));
+    if (this.points.hexes.length === 0) return [];
+    return this.orders.at(this.firstAfter(hexOf(key)));
   }
 
   segments(): readonly Segment[] {
-    this.cut ??= this.points.flatMap((point, i) => {
-      const before = this.points[(i || this.points.length) - 1] as Point;
-      if (i > 0 && before.hex === point.hex) return []; // equal points have no keys between them
-      // A key equal to a point belongs to the next one, so the range includes `before`.
-      return [segmentOf(before.hex, point.hex, () => this.orderFrom(i))];
-    });
+    this.cut ??= this.cutAtPoints();
     return this.cut;
   }
 
-  private firstAfter(hex: string): number {
-    let low = 0;
-    let high = this.hexes.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.hexes[middle] as string) > hex) high = middle;
-      else low = middle + 1;
-    }
-    return low === this.hexes.length ? 0 : low;
+  /** Returns the preference list of the keys just before a point. */
+  orderFrom(index: number): readonly string[] {
+    return this.orders.at(index);
   }
 
-  private orderFrom(index: number): readonly string[] {
-    const known = this.orders[index];
-    if (known) return known;
-    const order = new Set<string>();
-    for (let i = 0; i < this.points.length && order.size < this.nodeCount; i++) {
-      order.add((this.points[(index + i) % this.points.length] as Point).uuid);
+  /** Returns the node of a point, and those of the equal points after it. */
+  nodesAt(index: number): string[] {
+    const { hexes, nodeIndexes } = this.points;
+    const uuids = [this.uuids[nodeIndexes[index] as number] as string];
+    return hexes[index + 1] === hexes[index] ? [...uuids, ...this.nodesAt(index + 1)] : uuids;
+  }
+
+  /** Computed at the first use: a starting node meets its peers one by one, and never uses most of the rings on the way. */
+  private get points(): Points {
+    this.sorted ??= sortedPointsOf(this.nodes, this.uuids);
+    return this.sorted;
+  }
+
+  private cutAtPoints(): Segment[] {
+    const { hexes } = this.points;
+    const segments: Segment[] = [];
+    hexes.forEach((hex, index) => {
+      const before = hexes.at(index - 1) as string;
+      if (index > 0 && before === hex) return; // equal points have no keys between them
+      // A key equal to a point belongs to the next one, so the range includes `before`.
+      segments.push(new RingSegment(this, index, before, hex));
+    });
+    return segments;
+  }
+
+  private firstAfter(hex: string): number {
+    const { hexes } = this.points;
+    let low = 0;
+    let high = hexes.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((hexes[middle] as string) > hex) high = middle;
+      else low = middle + 1;
     }
-    const list = this.zones ? acrossZones([...order], this.zones) : [...order];
-    this.orders[index] = list;
-    return list;
+    return low === hexes.length ? 0 : low;
+  }
+
+  private walkFrom(index: number): readonly string[] {
+    const { nodeIndexes } = this.points;
+    const isSeen = new Uint8Array(this.uuids.length);
+    const order: string[] = [];
+    for (let step = 0; step < nodeIndexes.length && order.length < this.uuids.length; step++) {
+      const nodeIndex = nodeIndexes[(index + step) % nodeIndexes.length] as number;
+      if (isSeen[nodeIndex]) continue;
+      isSeen[nodeIndex] = 1;
+      order.push(this.uuids[nodeIndex] as string);
+    }
+    return this.zones ? acrossZones(order, this.zones) : order;
+  }
+}
+
+/** A class, because closures for each of a large ring's segments would take several times the memory. */
+class RingSegment implements Segment {
+  readonly from: string;
+  readonly to: string;
+  private readonly ring: Ring;
+  private readonly index: number;
+
+  constructor(ring: Ring, index: number, from: string, to: string) {
+    this.ring = ring;
+    this.index = index;
+    this.from = from;
+    this.to = to;
+  }
+
+  get order(): readonly string[] {
+    return this.ring.orderFrom(this.index);
+  }
+
+  get nodesAtEnd(): readonly string[] {
+    return this.ring.nodesAt(this.index);
   }
 }
 
@@ -74,24 +130,42 @@ export function zonesOf(nodes: readonly PlacedNode[]): ReadonlyMap<string, strin
 /** The first node of each zone, then the second ones, and so on. Otherwise the order stays. */
 export function acrossZones(order: readonly string[], zones: ReadonlyMap<string, string>): string[] {
   const counts = new Map<string, number>();
-  const ranked = order.map((uuid) => {
+  const rounds: string[][] = [];
+  for (const uuid of order) {
     const zone = zones.get(uuid) as string;
-    const before = counts.get(zone) ?? 0;
-    counts.set(zone, before + 1);
-    return { uuid, before };
-  });
-  return ranked.sort((a, b) => a.before - b.before).map(({ uuid }) => uuid);
+    const round = counts.get(zone) ?? 0;
+    counts.set(zone, round + 1);
+    rounds[round] ??= [];
+    rounds[round].push(uuid);
+  }
+  return ([] as string[]).concat(...rounds);
 }
 
-function pointsOf({ uuid, points }: PlacedNode): Point[] {
-  return Array.from({ length: points }, (_, i) => ({ hex: hash("sha1", `${uuid}${i}`), uuid }));
+function countPoints(nodes: readonly PlacedNode[]): number {
+  return nodes.reduce((sum, node) => sum + node.points, 0);
 }
 
-/** Equal points (from "n" + "10" and "n1" + "0") are ordered by UUID, so that all nodes agree. */
-function byPosition(a: Point, b: Point): number {
-  if (a.hex !== b.hex) return a.hex < b.hex ? -1 : 1;
-  if (a.uuid === b.uuid) return 0;
-  return a.uuid < b.uuid ? -1 : 1;
+function sortedPointsOf(nodes: readonly PlacedNode[], uuids: readonly string[]): Points {
+  const indexByUuid = new Map(uuids.map((uuid, index) => [uuid, index]));
+  const hexes: string[] = [];
+  const nodeIndexes = new Uint32Array(countPoints(nodes));
+  for (const { uuid, points } of nodes) {
+    nodeIndexes.fill(indexByUuid.get(uuid) as number, hexes.length, hexes.length + points);
+    for (let i = 0; i < points; i++) hexes.push(hash("sha1", `${uuid}${i}`));
+  }
+  // Numbers are faster to compare than text, and the first digits decide nearly always.
+  const leading = new Uint32Array(hexes.map((hex) => Number.parseInt(hex.slice(0, LEADING_DIGITS), 16)));
+  const byPosition = (a: number, b: number): number => {
+    if (leading[a] !== leading[b]) return (leading[a] as number) < (leading[b] as number) ? -1 : 1;
+    if (hexes[a] !== hexes[b]) return (hexes[a] as string) < (hexes[b] as string) ? -1 : 1;
+    // Equal points (from "n" + "10" and "n1" + "0") are ordered by UUID, so that all nodes agree.
+    return (nodeIndexes[a] as number) - (nodeIndexes[b] as number);
+  };
+  const sorted = hexes.map((_, point) => point).sort(byPosition);
+  return {
+    hexes: sorted.map((point) => hexes[point] as string),
+    nodeIndexes: new Uint32Array(sorted.map((point) => nodeIndexes[point] as number)),
+  };
 }
 
 /** Includes the rings that apply again when a node returns within CASK_REPAIR_GRACE. */

@@ -1,6 +1,7 @@
 import type { Key } from "../core/key.ts";
 import type { Partitions } from "./even-out.ts";
-import { type PlacedNode, type Placement, type Segment, segmentOf } from "./placement.ts";
+import { OrderCache } from "./order-cache.ts";
+import type { PlacedNode, Placement, Segment } from "./placement.ts";
 import { acrossZones, type Ring, zonesOf } from "./ring.ts";
 import { firstHex, firstKey, PARTITIONS_COUNT, type PlacementTable, partitionOf, uuidsIn } from "./table.ts";
 
@@ -12,7 +13,7 @@ export class TablePlacement implements Placement {
   private readonly ring: Ring;
   private readonly owners: Partitions;
   private readonly zones: ReadonlyMap<string, string> | null;
-  private readonly orders: Array<readonly string[] | undefined> = new Array(PARTITIONS_COUNT);
+  private readonly orders = new OrderCache(PARTITIONS_COUNT, (partition) => this.orderOf(partition));
   private all: readonly Segment[] | undefined;
 
   /** `nodes`: those of the ring. */
@@ -23,24 +24,31 @@ export class TablePlacement implements Placement {
   }
 
   order(key: Key): readonly string[] {
-    return this.orderOf(partitionOf(key));
+    return this.orders.at(partitionOf(key));
   }
 
   segments(): readonly Segment[] {
     this.all ??= Array.from({ length: PARTITIONS_COUNT }, (_, i) =>
-      segmentOf(firstHex(i), firstHex(i + 1), () => this.orderOf(i)),
+      segmentOf(firstHex(i), firstHex(i + 1), () => this.orders.at(i)),
     );
     return this.all;
   }
 
   private orderOf(partition: number): readonly string[] {
-    const known = this.orders[partition];
-    if (known) return known;
     const others = this.ring.order(firstKey(partition));
     const owners = (this.owners[partition] as readonly string[]).filter((uuid) => others.includes(uuid));
     const order = [...new Set([...owners, ...others])];
-    const list = this.zones ? acrossZones(order, this.zones) : order;
-    this.orders[partition] = list;
-    return list;
+    return this.zones ? acrossZones(order, this.zones) : order;
   }
+}
+
+/** Computes an order when it is used: all at once would block requests for too long. */
+function segmentOf(from: string, to: string, order: () => readonly string[]): Segment {
+  return {
+    from,
+    to,
+    get order() {
+      return order();
+    },
+  };
 }

@@ -313,6 +313,7 @@ export class Reconcile {
     { part, own, digests }: { part: Part; own: KeyDigest; digests: Map<ViewNode, Map<Part, KeyDigest>> },
     signal: AbortSignal,
   ): Promise<void> {
+    if (part.divide) return this.compareAll(pass, part.divide(), signal);
     const answered = part.peers.flatMap((node) => {
       const digest = digests.get(node)?.get(part);
       return digest ? [{ node, digest }] : [];

@@ -82,8 +82,12 @@ export function planRepair(situation: RepairSituation): RepairPlan {
 
 /** The nodes that decide who gets a replica. Both sides of a comparison calculate the same list. */
 export function ownersOf(order: readonly ViewNode[], replication: number): ViewNode[] {
-  const isAble = (node: ViewNode) => !node.draining && (accepts(node, "rebalance") || node.awaited);
-  return spreadReplicas(order, isAble, replication).considered.filter((node) => !node.draining);
+  return spreadReplicas(order, countsAsOwner, replication).considered.filter((node) => !node.draining);
+}
+
+/** Whether a node counts toward the `replication` owners of a blob. Otherwise the next one stands in for it. */
+export function countsAsOwner(node: ViewNode): boolean {
+  return !node.draining && (accepts(node, "rebalance") || node.awaited);
 }
 
 /**

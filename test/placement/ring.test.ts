@@ -61,7 +61,8 @@ test("the token ranges cover the ring exactly, and each has the preference list 
 
 test("one node with one virtual node has one token range", () => {
   const ring = new Ring([{ uuid: "a", points: 1 }]);
-  expect(ring.segments()).toEqual([{ from: sha1("a0"), to: sha1("a0"), order: ["a"] }]);
+  const segments = ring.segments().map(({ from, to, order }) => ({ from, to, order }));
+  expect(segments).toEqual([{ from: sha1("a0"), to: sha1("a0"), order: ["a"] }]);
   expect(ring.order(keyOfHex(sha1("a0")))).toEqual(["a"]);
 });
 
@@ -171,4 +172,62 @@ test("a preference list is computed once and then reused", () => {
   ]);
   const key = keyOfHex(sha1("some key"));
   expect(ring.order(key)).toBe(ring.order(key));
+});
+
+describe("the preference lists are those of version 0.8.0", () => {
+  /** The ring as that version defined it, without any optimisation. */
+  function referenceRing(placed: readonly PlacedNode[]): (position: string) => string[] {
+    const points = placed
+      .flatMap(({ uuid, points }) => Array.from({ length: points }, (_, i) => `${sha1(`${uuid}${i}`)}${uuid}`))
+      .sort();
+    const zones = new Map(placed.map(({ uuid, zone }) => [uuid, zone]));
+    return (position) => {
+      const next = Math.max(
+        0,
+        points.findIndex((point) => point.slice(0, 40) > position),
+      );
+      const clockwise = [...points.slice(next), ...points.slice(0, next)];
+      const order = [...new Set(clockwise.map((point) => point.slice(40)))];
+      if (!placed.every(({ zone }) => zone)) return order;
+      const rankInZone = (uuid: string) => order.filter((other) => zones.get(other) === zones.get(uuid)).indexOf(uuid);
+      const ranks = new Map(order.map((uuid) => [uuid, rankInZone(uuid)]));
+      return order.toSorted((a, b) => (ranks.get(a) as number) - (ranks.get(b) as number));
+    };
+  }
+
+  test("with any weights, equal points, and complete or incomplete zones", () => {
+    const zoneNames = fc.array(fc.constantFrom("a", "b", "c", "d", ""), { minLength: 1, maxLength: 5 });
+    fc.assert(
+      fc.property(nodes, zoneNames, fc.array(hex, { maxLength: 10 }), (unzoned, zones, random) => {
+        const placed = unzoned.map((each, i) => ({ ...each, zone: zones[i % zones.length] }));
+        const positions = [...random, ...nearPoints(placed), "0".repeat(40), "f".repeat(40)];
+        const ring = new Ring(placed);
+        expect(positions.map((position) => ring.order(keyOfHex(position)))).toEqual(
+          positions.map(referenceRing(placed)),
+        );
+      }),
+      { seed: 135, numRuns: 40 },
+    );
+  });
+
+  test("where two points differ only after their first 32 bits", () => {
+    const placed = ["node127630-", "node147126-", "other"].map((uuid) => ({ uuid, points: 1 }));
+    expect(sha1("node127630-0").slice(0, 8)).toBe(sha1("node147126-0").slice(0, 8));
+    const positions = nearPoints(placed);
+    const ring = new Ring(placed);
+    expect(positions.map((position) => ring.order(keyOfHex(position)))).toEqual(positions.map(referenceRing(placed)));
+  });
+
+  test("in a ring of 1,000 nodes, which keeps only some of its lists", () => {
+    const random = new SeededRandom(135);
+    const placed = Array.from({ length: 1_000 }, () => ({ uuid: random.uuid(), points: 4 }));
+    const ring = new Ring(placed);
+    const positions = Array.from({ length: 10 }, (_, i) => sha1(`key ${i}`));
+    const orders = () => positions.map((position) => ring.order(keyOfHex(position)));
+    const first = orders();
+    expect(first).toEqual(positions.map(referenceRing(placed)));
+    expect(ring.segments().every(({ order }) => order.length === 1_000)).toBe(true);
+    expect(orders()).toEqual(first);
+    expect(orders()[0]).not.toBe(first[0]);
+  });
 });

@@ -212,6 +212,19 @@ describe("parts of the ring", () => {
 });
 
 describe("a pass", () => {
+  test("finds the replicas of a node that is far from their owners in a large ring", async () => {
+    const { peers, pass, queue, state, build } = setUp();
+    const own = peers[0];
+    const all = [own, ...Array.from({ length: 99 }, (_, i) => new Peer(`node${i}-`))];
+    const ring = new Ring(all.map(({ uuid }) => ({ uuid, points: 4 })));
+    state.view = build({ peers: all, segments: ring.segments() });
+    await pass();
+    expect(queue.size).toBe(0);
+    own.hold(KEYS);
+    await pass();
+    expect(queue.take(KEYS.length + 1, 0).sort()).toEqual([...KEYS].sort());
+  });
+
   test("costs one request for each peer if all owners have the same keys, and so does the next pass", async () => {
     const { peers, pass, queue, reconcile, state } = setUp();
     for (const peer of peers) peer.hold(KEYS);
