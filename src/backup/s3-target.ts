@@ -1,4 +1,3 @@
-import { hash } from "node:crypto";
 import { Readable } from "node:stream";
 import {
   CompleteMultipartUploadCommand,
@@ -7,8 +6,8 @@ import {
   type GetObjectCommandInput,
   HeadObjectCommand,
   ListObjectsV2Command,
+  type ListObjectsV2CommandOutput,
   PutObjectCommand,
-  type PutObjectCommandInput,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from "@smithy/core/config";
@@ -18,7 +17,8 @@ import { MIB } from "../core/limits.ts";
 import { SystemRandom } from "../core/random.ts";
 import { copiesOf } from "../replica/opened.ts";
 import { S3Connection, type SendOptions } from "../storage/s3/client.ts";
-import { hasStatus, statusOf } from "../storage/s3/errors.ts";
+import { BadAnswer, hasStatus, statusOf } from "../storage/s3/errors.ts";
+import { EMPTY_PAGES_MAX_COUNT } from "../storage/s3/objects.ts";
 import { downloadStream, type S3Command, uploadStream } from "../storage/s3/transfers.ts";
 import { S3Traffic } from "../storage/s3/usage.ts";
 import { resumed } from "./streams/resumed.ts";
@@ -106,14 +106,8 @@ export class S3Target implements Target {
   /** Only requests with data get the signal, because an interrupted upload must still remove its parts. */
   private prepareUploadRequest(command: S3Command): Partial<SendOptions> {
     const { signal } = this;
-    if (command instanceof PutObjectCommand) {
-      addContentMd5(command.input);
-      return { signal };
-    }
-    if (command instanceof UploadPartCommand) {
-      addContentMd5(command.input);
-      return { signal, attempts: multipartAttempts };
-    }
+    if (command instanceof PutObjectCommand) return { signal };
+    if (command instanceof UploadPartCommand) return { signal, attempts: multipartAttempts };
     if (command instanceof CompleteMultipartUploadCommand)
       return { attempts: multipartAttempts, attemptMs: COMPLETE_MS };
     return {};
@@ -147,11 +141,16 @@ export class S3Target implements Target {
     const query = { Bucket: this.bucket, Prefix: this.prefix + folder, StartAfter: after && this.prefix + after };
     const { signal } = this;
     let token: string | undefined;
+    let emptyCount = 0;
     do {
       const command = new ListObjectsV2Command({ ...query, ContinuationToken: token });
       const page = await this.connection
-        .send({ kind: "list", signal }, (client, abortSignal) => client.send(command, { abortSignal }))
+        .send({ kind: "list", signal }, async (client, abortSignal) =>
+          checkedPage(await client.send(command, { abortSignal }), token),
+        )
         .catch((error: unknown) => Promise.reject(signal?.reason ?? this.failed(error)));
+      emptyCount = page.Contents?.length ? 0 : emptyCount + 1;
+      if (emptyCount > EMPTY_PAGES_MAX_COUNT) throw this.failed(new BadAnswer("a listing returns only empty pages"));
       for (const { Key } of page.Contents ?? []) yield (Key as string).slice(this.prefix.length);
       token = page.NextContinuationToken;
     } while (token);
@@ -202,9 +201,15 @@ export class S3Target implements Target {
   }
 }
 
-/** Buckets with retention require Content-MD5, and many servers know no other checksum. */
-function addContentMd5(input: Pick<PutObjectCommandInput, "Body" | "ContentMD5">): void {
-  input.ContentMD5 = hash("md5", input.Body as Uint8Array, "base64");
+/**
+ * Rejects a truncated page that does not say where the listing continues. Taking it for the last one would hide snapshots,
+ * and pruning deletes the contents to which no listed snapshot refers.
+ */
+function checkedPage(page: ListObjectsV2CommandOutput, usedToken: string | undefined): ListObjectsV2CommandOutput {
+  const { IsTruncated: isTruncated, NextContinuationToken: token } = page;
+  if (isTruncated && !token) throw new BadAnswer("a listing is incomplete, and does not say where it continues");
+  if (token && token === usedToken) throw new BadAnswer("the server repeats a page of a listing");
+  return page;
 }
 
 /** A failed multipart upload loses all parts that it has sent, so it waits for a temporary fault to pass. */

@@ -9,6 +9,7 @@ import { NodeRequests } from "../../src/client/node-requests.ts";
 import { MIB } from "../../src/core/limits.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { S3_TIMING, S3Connection } from "../../src/storage/s3/client.ts";
+import { listOf } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
 import { IDLE } from "../support/fakes/unwired.ts";
@@ -65,6 +66,29 @@ function newTarget(clock = new ManualClock()) {
   jest.spyOn(clock, "sleep").mockResolvedValue();
   return new S3Target({ bucket: "backups", prefix: "", endpoint, region: "local", clock });
 }
+
+describe("a backup's listing", () => {
+  const truncated = (token: string) =>
+    `<IsTruncated>true</IsTruncated><NextContinuationToken>${token}</NextContinuationToken>`;
+
+  function listWith(first: string, further: string) {
+    sendBody = ({ url = "" }, response) =>
+      response.end(`<Result>${url.includes("continuation-token") ? further : first}</Result>`);
+    return listOf(newTarget().list(""));
+  }
+
+  test("continues after an empty page", async () => {
+    expect(await listWith(truncated("t"), "<Contents><Key>a</Key></Contents>")).toEqual(["a"]);
+  });
+
+  test("fails at a truncated page without a token", async () => {
+    await expect(listWith(truncated(""), "")).rejects.toThrow("does not say where it continues");
+  });
+
+  test("fails if the server repeats a token", async () => {
+    await expect(listWith(truncated("t"), truncated("t"))).rejects.toThrow("repeats a page");
+  });
+});
 
 test("a backup tries a request five times", async () => {
   statusFor = jest.fn(() => 503);

@@ -322,7 +322,9 @@ describe("a staged upload", () => {
   test.each([
     { syncsEarly: false, firstMib: 16 },
     { syncsEarly: true, firstMib: 4 },
-  ])("starts a sync after $firstMib MiB, and waits for it only after 16 MiB more", async ({ syncsEarly, firstMib }) => {
+    { syncsEarly: true, isTemporary: true, firstMib: 16 },
+  ])("starts a sync after $firstMib MiB, and waits for it only after 16 MiB more", async (variant) => {
+    const { syncsEarly, isTemporary, firstMib } = variant;
     const sync = Promise.withResolvers<void>();
     const handle = {
       write: async (_: Buffer, _at: number, bytesWritten: number) => ({ bytesWritten }),
@@ -336,6 +338,7 @@ describe("a staged upload", () => {
         layout: new Layout("/data"),
         budget: new ByteBudget(0),
         large: true,
+        isTemporary,
         diskSpace: async () => ({ freeBytes: 2 ** 40, totalBytes: 2 ** 40 }),
       }),
     );

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { DamagedReplica } from "../../src/storage/backend.ts";
 import type { S3Backend } from "../../src/storage/s3/s3.ts";
@@ -267,4 +268,15 @@ test("ranges and small reads release their connections, and requests and bytes a
   expect(after.bytes_in - before.bytes_in).toBe(300);
   expect(after.requests.write).toBeGreaterThan(0);
   expect(after.bytes_out).toBeGreaterThan(large.length);
+});
+
+test("the lease, a small blob and each part of a large one are sent with their Content-MD5", async () => {
+  await storeBlob(backend, bytes);
+  await storeBlob(backend, bytesOf(S3_PART_BYTES + 1, 2));
+  const puts = s3.requests.filter(({ method }) => method === "PUT");
+  expect(puts.filter(({ query }) => query.has("partNumber"))).toHaveLength(2);
+  expect(puts.map(({ name }) => name)).toContain("n/cask.json");
+  expect(puts.map(({ headers }) => headers["content-md5"])).toEqual(
+    puts.map(({ body }) => hash("md5", body, "base64")),
+  );
 });

@@ -2,7 +2,7 @@ import { PassThrough, Readable } from "node:stream";
 import { S3Replica } from "../../src/storage/s3/blob-object.ts";
 import { S3_TIMING } from "../../src/storage/s3/client.ts";
 import { BadAnswer } from "../../src/storage/s3/errors.ts";
-import { S3Objects } from "../../src/storage/s3/objects.ts";
+import { EMPTY_PAGES_MAX_COUNT, S3Objects } from "../../src/storage/s3/objects.ts";
 import { listOf } from "../conformance/steps.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../support/fakes/stub.ts";
@@ -48,6 +48,45 @@ test.each([
 test.each(["a3 a2", "a2 a2", "a1", "b"])("refuses the names %s in a list after a1", async (names) => {
   const { objects } = answering({ IsTruncated: false, Contents: names.split(" ").map((Key) => ({ Key })) });
   await expect(objects.list("a", "a1")).rejects.toThrow("unordered or contains other names");
+});
+
+describe("an empty page that is not the last", () => {
+  const emptyPage = (token?: string) => ({ IsTruncated: true, KeyCount: 0, NextContinuationToken: token });
+  const pageWith = (Key: string, IsTruncated: boolean) => ({
+    IsTruncated,
+    Contents: [{ Key }],
+    NextContinuationToken: "x",
+  });
+
+  test("is continued with its token, and any other page after its last name", async () => {
+    const { send, objects } = answering(pageWith("a3", false));
+    for (const page of [pageWith("a1", true), emptyPage("t1"), emptyPage("t2"), pageWith("a2", true)]) {
+      send.mockResolvedValueOnce(page);
+    }
+    expect((await listOf(objects.listAll("a"))).map(({ name }) => name)).toEqual(["a1", "a2", "a3"]);
+    expect(send.mock.calls.map(([{ input }]) => `${input.StartAfter} ${input.ContinuationToken}`)).toEqual([
+      "undefined undefined",
+      "a1 undefined",
+      "a1 t1",
+      "a1 t2",
+      "a2 undefined",
+    ]);
+  });
+
+  test.each([
+    ["has no token", emptyPage(), "is incomplete"],
+    ["may have lost its objects", { ...emptyPage("t"), KeyCount: undefined }, "is incomplete"],
+    ["repeats its token", emptyPage("t"), "does not advance"],
+  ])("fails the listing if it %s", async (_what, page, message) => {
+    await expect(listOf(answering(page).objects.listAll("a"))).rejects.toThrow(message);
+  });
+
+  test("fails the listing if such pages never end", async () => {
+    const { send, objects } = answering({});
+    send.mockImplementation(async () => emptyPage(`t${send.mock.calls.length}`));
+    await expect(listOf(objects.listAll("a"))).rejects.toThrow("does not advance");
+    expect(send).toHaveBeenCalledTimes(EMPTY_PAGES_MAX_COUNT + 1);
+  });
 });
 
 describe("a download that stalls", () => {

@@ -30,6 +30,7 @@ test("only clear refusals are not repeated, and only unclear failures may still 
       null,
       answered(400, "RequestTimeout"),
       answered(403, "RequestTimeTooSkewed"),
+      answered(400, "BadDigest"),
       { ...answered(400), $retryable: {} },
     ].filter(isRefusal),
   ).toEqual([]);
@@ -236,6 +237,15 @@ describe("the backend", () => {
     expect(await steps.answer("mkdir", new Error("no")).of(open)).toBe("mkdir !BAD_ROOT");
   });
 
+  test("starts without the permission to list multipart uploads, and names it", async () => {
+    const { steps, open } = setUp();
+    steps.answer("removeStray", Object.assign(new Error("no"), answered(403)));
+    expect(await steps.of(open)).toMatch(/removeStray onNotice load load$/);
+    expect(steps.args["onNotice"]).toEqual([expect.stringContaining("s3:ListBucketMultipartUploads")]);
+    steps.answer("removeStray", Object.assign(new Error("no"), answered(500)));
+    expect(await steps.of(open)).toMatch(/!STORAGE_FAILED$/);
+  });
+
   test("removes only under its lease, which it keeps until that has ended", async () => {
     const { steps, open } = setUp();
     const backend = await open();
@@ -270,7 +280,7 @@ describe("the backend", () => {
     const { steps, open } = setUp();
     const backend = await open();
     await listOf(backend.keys(FIRST_KEY));
-    expect(steps.args["list"]).toEqual(["n/blobs/sha1/", "n/blobs/sha1/"]);
+    expect(steps.args["list"]).toEqual(["n/blobs/sha1/", "n/blobs/sha1/", 1_000, undefined]);
     expect(backend.figures()).toEqual({
       requests: { read: 0, look: 0, write: 0, delete: 0, list: 0 },
       bytes_in: 0,

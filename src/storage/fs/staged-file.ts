@@ -51,6 +51,8 @@ export interface DiskStageOptions {
   readonly readBudget: ByteBudget;
   /** The bytes are written to a file from the start. */
   readonly large: boolean;
+  /** The commit sends the bytes elsewhere and never syncs the file, so an early sync would gain nothing. */
+  readonly isTemporary?: boolean;
   readonly diskSpace: () => Promise<{ freeBytes: number; totalBytes: number }>;
   readonly commit: (key: Key, staged: StagedBytes) => Promise<CommitOutcome>;
   readonly onEnd: (hasLackedSpace: boolean) => void;
@@ -121,7 +123,7 @@ export class DiskStage implements Stage, StagedBytes {
   }
 
   syncEarly(): void {
-    this.syncsEarly = true;
+    this.syncsEarly = !this.options.isTemporary;
   }
 
   setFingerprints(bytes: Uint8Array): void {

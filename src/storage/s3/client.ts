@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import type { Readable } from "node:stream";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
@@ -165,6 +166,11 @@ export class S3Connection {
     const toldMs = Date.parse(headers?.["date"] ?? "");
     if (Number.isFinite(toldMs)) this.serverAheadMs = toldMs - this.options.clock.wallMs();
   }
+}
+
+/** Every upload carries Content-MD5: a bucket with default retention requires a checksum, and many servers know no other. */
+export function contentMd5Of(body: Uint8Array): string {
+  return hash("md5", body, "base64");
 }
 
 /** `onProgress` gets the abort signal of a request whenever the SDK reads a chunk of its response. */

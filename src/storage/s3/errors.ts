@@ -30,7 +30,9 @@ export function isRefusal(error: unknown): boolean {
   const status = statusOf(error);
   if (status === undefined || status < 400 || status >= 500) return false;
   const passing = [408, 409, 425, 429];
-  return !passing.includes(status) && name !== "RequestTimeout" && name !== "RequestTimeTooSkewed";
+  // BadDigest means that the body was damaged on its way.
+  const passingNames: unknown[] = ["RequestTimeout", "RequestTimeTooSkewed", "BadDigest"];
+  return !passing.includes(status) && !passingNames.includes(name);
 }
 
 /** True if the request may still take effect after this error. */

@@ -12,11 +12,14 @@ import {
 } from "@aws-sdk/client-s3";
 import { S3_COMPLETE_MS, S3_PAGE_MAX_COUNT } from "../../core/limits.ts";
 import type { Generation, Stat } from "../backend.ts";
-import type { S3Connection } from "./client.ts";
+import { contentMd5Of, type S3Connection } from "./client.ts";
 import { BadAnswer, hasStatus, saysNoSuchKey } from "./errors.ts";
 
 /** Metadata with the expected length and a unique id of the PUT. */
 export const PUT_TAG = "cask-put";
+
+/** A listing fails after so many empty pages in a row. At 1,000 delete markers a page, these are ten million. */
+export const EMPTY_PAGES_MAX_COUNT = 10_000;
 
 export interface S3Stat extends Stat {
   readonly etag: string;
@@ -46,6 +49,8 @@ export interface ListedObject {
 export interface ListedPage {
   readonly objects: readonly ListedObject[];
   readonly more: boolean;
+  /** Only in an empty page that is not the last: where the listing continues. */
+  readonly token?: string;
 }
 
 export interface PutConditions {
@@ -126,6 +131,7 @@ export class S3Objects {
       Key: name,
       Body: bytes,
       ContentLength: bytes.length,
+      ContentMD5: contentMd5Of(bytes),
       Metadata: { [PUT_TAG]: putTag },
       ...(ifMatch === undefined ? {} : { IfMatch: ifMatch }),
       ...(ifAbsent ? { IfNoneMatch: "*" } : {}),
@@ -163,26 +169,43 @@ export class S3Objects {
       .catch(() => undefined);
   }
 
-  /** Returns the first objects below a prefix with names after `after`, in order. */
-  async list(prefix: string, after: string | undefined, maxCount = S3_PAGE_MAX_COUNT): Promise<ListedPage> {
+  /** Returns one page of the objects below a prefix with names after `after`, in order. `token` is that of the page before. */
+  async list(
+    prefix: string,
+    after: string | undefined,
+    maxCount = S3_PAGE_MAX_COUNT,
+    token?: string,
+  ): Promise<ListedPage> {
     const input = {
       Bucket: this.connection.bucket,
       Prefix: prefix,
       MaxKeys: maxCount,
       ...(after === undefined ? {} : { StartAfter: after }),
+      ...(token === undefined ? {} : { ContinuationToken: token }),
     };
     return this.connection.send({ kind: "list" }, async (client, abortSignal) =>
       pageOf(prefix, after, await client.send(new ListObjectsV2Command(input), { abortSignal })),
     );
   }
 
-  /** Each page starts after the last name received, so no continuation token can expire. */
+  /**
+   * Each page starts after the last name received, so no continuation token can expire while the caller is busy. But S3 may
+   * end a page before it has found any object, as in a long run of delete markers. Starting after the same name would then
+   * return the same empty page forever, so its token is followed, and at once.
+   */
   async *listAll(prefix: string, after?: string): AsyncGenerator<ListedObject> {
     let last = after;
+    let token: string | undefined;
+    let emptyCount = 0;
     let more = true;
     while (more) {
-      const page = await this.list(prefix, last);
+      const page = await this.list(prefix, last, S3_PAGE_MAX_COUNT, token);
+      emptyCount = page.token === undefined ? 0 : emptyCount + 1;
+      if (emptyCount > EMPTY_PAGES_MAX_COUNT || (token !== undefined && page.token === token)) {
+        throw new BadAnswer(`the listing of ${prefix} does not advance: S3 returns only empty pages`);
+      }
       yield* page.objects;
+      token = page.token;
       last = page.objects.at(-1)?.name ?? last;
       more = page.more;
     }
@@ -235,7 +258,9 @@ function bodyOf({ Body: body }: GetObjectCommandOutput): Readable {
 
 /** A truncated response may still be valid XML, so its fields are checked against each other. */
 function pageOf(prefix: string, after: string | undefined, answer: ListObjectsV2CommandOutput): ListedPage {
-  const { Contents: contents = [], IsTruncated: more, KeyCount: count } = answer;
+  const { Contents: contents = [], IsTruncated: more, KeyCount: count, NextContinuationToken: token } = answer;
+  // Following the token of a page that has lost its objects would skip them, so the page must say that it has none.
+  if (more && contents.length === 0 && count === 0 && token) return { objects: [], more, token };
   const objects = contents.map(({ Key: name = "", Size: sizeBytes = 0 }) => ({ name, sizeBytes }));
   const names = [after ?? "", ...objects.map(({ name }) => name)];
   const inOrder = names.every((name, i) => i === 0 || name > (names[i - 1] as string));

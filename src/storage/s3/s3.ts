@@ -30,7 +30,7 @@ import { S3Replica } from "./blob-object.ts";
 import { S3_TIMING, S3Connection, type S3Location, type S3Timing } from "./client.ts";
 import { S3Commit } from "./commit.ts";
 import { S3Removal } from "./delete.ts";
-import { s3Failure } from "./errors.ts";
+import { hasStatus, s3Failure } from "./errors.ts";
 import { S3Layout } from "./layout.ts";
 import { S3Objects, type S3Stat, WrongLength } from "./objects.ts";
 import { S3Owner } from "./prefix-lease.ts";
@@ -85,9 +85,7 @@ export class S3Backend implements Backend {
       for (const name of await parts.files.readdir(state.stage)) await parts.files.unlink(state.staged(name));
       await reach(objects, layout, connection);
       await owner.take();
-      const count = await uploads.removeStray(layout.all);
-      if (count > 0)
-        given.onNotice(`removed the parts of ${count} uploads that an earlier process of this node left in S3`);
+      await removeUnfinishedUploads(uploads, layout, given.onNotice);
       await quarantine.load();
       await removal.load();
       return new S3Backend(parts, lock);
@@ -273,7 +271,7 @@ function assemble(given: S3BackendOptions) {
   // uploads are sent from memory without a file in between, so there are no direct writes
   const onFull = () => undefined; // The local disk only stages uploads, so its space is not the volume's.
   const staging = new Staging(
-    { files, direct: null, layout: state, random, budget, readBudget: budget, onNotice },
+    { files, direct: null, layout: state, random, budget, readBudget: budget, onNotice, isTemporary: true },
     onFull,
   );
   const layout = new S3Layout(place.prefix);
@@ -332,6 +330,24 @@ async function makeStateFolder(files: FileSystem, state: Layout): Promise<void> 
       `cannot use ${state.root} (${messageOf(error)}): CASK_STATE_DIR must be a folder that this ` +
         "process can write to",
       error,
+    );
+  }
+}
+
+/** The parts of an unfinished upload only cost storage, so a node runs without the permission to remove them. */
+async function removeUnfinishedUploads(
+  uploads: S3Uploads,
+  layout: S3Layout,
+  onNotice: (message: string) => void,
+): Promise<void> {
+  try {
+    const count = await uploads.removeStray(layout.all);
+    if (count > 0) onNotice(`removed the parts of ${count} uploads that an earlier process of this node left in S3`);
+  } catch (error) {
+    if (!hasStatus(error, 403)) throw error;
+    onNotice(
+      "S3 does not let this node remove the parts of interrupted uploads: allow s3:ListBucketMultipartUploads and " +
+        "s3:AbortMultipartUpload, or give the bucket a lifecycle rule that aborts incomplete multipart uploads",
     );
   }
 }

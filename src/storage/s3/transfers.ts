@@ -4,13 +4,15 @@ import { Readable } from "node:stream";
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
+  PutObjectCommand,
   type PutObjectCommandInput,
   type S3Client,
+  UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import type { Clock } from "../../core/async/clock.ts";
 import { S3_COMPLETE_MS } from "../../core/limits.ts";
-import type { S3Connection, SendOptions } from "./client.ts";
+import { contentMd5Of, type S3Connection, type SendOptions } from "./client.ts";
 
 /** Each concurrent part of an upload is held in memory. */
 const PARTS_CONCURRENCY = 2;
@@ -22,7 +24,7 @@ export interface StreamedUpload {
   /** The chunks are kept until their part is sent, so they must not be reused. */
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly partBytes: number;
-  /** Called once for each request. It may add to the command, and returns the options that differ from the usual ones. */
+  /** Called once for each request. It returns the options that differ from the usual ones. */
   readonly prepare?: (command: S3Command) => Partial<SendOptions>;
 }
 
@@ -30,6 +32,9 @@ export interface StreamedUpload {
 export async function uploadStream(connection: S3Connection, upload: StreamedUpload): Promise<void> {
   const failure = new AbortController();
   const send = async (command: S3Command) => {
+    if (command instanceof PutObjectCommand || command instanceof UploadPartCommand) {
+      command.input.ContentMD5 = contentMd5Of(command.input.Body as Uint8Array);
+    }
     const options = { ...sendOptionsFor(command), ...upload.prepare?.(command) };
     try {
       return await connection.send(options, (client, abortSignal) => client.send(command, { abortSignal }));

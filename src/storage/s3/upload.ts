@@ -72,7 +72,8 @@ export class S3Uploads {
       for (const { Key: name, UploadId: id } of page.Uploads ?? []) {
         if (name?.startsWith(prefix) && id !== undefined && (await this.removeUpload(name, id))) count++;
       }
-      more = page.IsTruncated === true && page.NextKeyMarker !== undefined;
+      const isRepeated = page.NextKeyMarker === marker.KeyMarker && page.NextUploadIdMarker === marker.UploadIdMarker;
+      more = page.IsTruncated === true && page.NextKeyMarker !== undefined && !isRepeated;
       marker = {
         ...(page.NextKeyMarker === undefined ? {} : { KeyMarker: page.NextKeyMarker }),
         ...(page.NextUploadIdMarker === undefined ? {} : { UploadIdMarker: page.NextUploadIdMarker }),
