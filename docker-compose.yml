@@ -95,7 +95,7 @@ services:
     depends_on: [s3]
 
   s3:
-    image: versity/versitygw:latest
+    image: versity/versitygw:v1.8.0 # the version that CI tests (.ci/install-tools)
     profiles: [s3]
     restart: unless-stopped
     command: ["--port", ":7070", "posix", "/blobs"]
