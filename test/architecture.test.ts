@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from "node:fs";
-import { architectureViolations } from "./support/rules/architecture-rules.ts";
+import { architectureViolations, BLOB_CLUSTER_FOLDERS } from "./support/rules/architecture-rules.ts";
 import { sourceFiles } from "./support/rules/source-files.ts";
 
 test("the source code respects its layers", () => {
@@ -11,6 +11,13 @@ test("docs/architecture.md names only files and folders that exist", () => {
   const names = [...text.matchAll(/`([\w./-]+\/[\w.-]*)`/g)].map((match) => match[1] as string);
   expect(names.length).toBeGreaterThan(20);
   expect(names.filter((name) => !existsSync(name) && !existsSync(`src/${name}`))).toEqual([]);
+});
+
+test("docs/architecture.md and `npm run test:blobs` name the folders of the blob cluster", () => {
+  const section =
+    /## Begin with the blob cluster\n(.*?)\n## /s.exec(readFileSync("docs/architecture.md", "utf8"))?.[1] ?? "";
+  expect([...section.matchAll(/`([a-z]+)\/`/g)].map((match) => match[1])).toEqual(BLOB_CLUSTER_FOLDERS);
+  expect(readFileSync("test/run.sh", "utf8")).toContain(`test/(${BLOB_CLUSTER_FOLDERS.join("|")})/`);
 });
 
 test("only storage, replicas, transfers and hash threads know pooled buffers", () => {
@@ -92,6 +99,12 @@ describe("the rules detect", () => {
     ],
     ["a page in the command", "src/cli/a.ts", 'import type { A } from "../console/a.ts";', "only for the server"],
     ["HTML in the backup", "src/backup/b/a.ts", 'import { a } from "../../http/html.ts";', "only for the server"],
+    [
+      "a lower layer outside the blob cluster",
+      "src/blobs/a.ts",
+      'import type { A } from "../client/a.ts";',
+      "outside the blob cluster",
+    ],
     ["a re-export", "src/core/a.ts", 'export { x } from "../http/app.ts";', "higher layer"],
     ["a dynamic import", "src/core/a.ts", 'const a = await import("../http/app.ts");', "higher layer"],
     ["a folder without a layer", "src/utils/a.ts", "", "no layer"],

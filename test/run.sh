@@ -1,5 +1,5 @@
 #!/bin/sh
-# The steps of `npm test`, or with an argument those of `npm run test:slow` or `npm run test:watch`.
+# The steps of `npm test`, or with an argument those of `npm run test:slow`, `test:blobs` or `test:watch`.
 # The first one that fails ends the run.
 # Clusters of real processes come last, so that the other tests do not make them miss their timeouts.
 set -euf
@@ -14,6 +14,11 @@ if [ "${1-}" = watch ]; then
   shift
   # Leaves out the tests that run the build instead of the source.
   exec jest --watch --testPathIgnorePatterns="test/e2e|test/compatibility|$slow" -- "$@"
+fi
+
+if [ "${1-}" = blobs ]; then
+  exec node $heap node_modules/jest/bin/jest.js --testPathIgnorePatterns="$slow" \
+    -- 'test/(core|storage|placement|peer|gossip|cluster|replica|blobs|repair)/'
 fi
 
 if [ "${1-}" = slow ]; then

@@ -40,6 +40,19 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
   "src/http": [["server"], ["transfer"], ["html.ts"]],
 };
 
+/** The folders of `src/` that store, find and repair blobs. They import nothing else, so they can be read and tested alone. */
+export const BLOB_CLUSTER_FOLDERS = [
+  "core",
+  "storage",
+  "placement",
+  "peer",
+  "gossip",
+  "cluster",
+  "replica",
+  "blobs",
+  "repair",
+];
+
 interface Import {
   readonly from: string;
   readonly to: string;
@@ -76,8 +89,14 @@ function violation({ from, to }: Import): string[] {
   if (parent === undefined || entryOf(from, parent) === entryOf(to, parent)) return [];
   const own = layerOf(from, parent);
   const other = layerOf(to, parent);
-  if (own < other) return [];
-  return [`${from} imports ${to}, which is in ${own === other ? "the same" : "a higher"} layer`];
+  if (own >= other) return [`${from} imports ${to}, which is in ${own === other ? "the same" : "a higher"} layer`];
+  if (isInBlobCluster(from) && !isInBlobCluster(to))
+    return [`${from} imports ${to}, which is outside the blob cluster`];
+  return [];
+}
+
+function isInBlobCluster(file: string): boolean {
+  return BLOB_CLUSTER_FOLDERS.includes(entryOf(file, "src"));
 }
 
 function hasLayer(file: string): boolean {
