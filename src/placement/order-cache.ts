@@ -8,23 +8,23 @@ const ENTRIES_MAX_COUNT = 1_000_000;
  */
 export class OrderCache {
   private readonly segmentCount: number;
-  private readonly compute: (index: number) => readonly string[];
   private orders: Array<readonly string[] | undefined> = [];
   private roomCount = 0;
 
-  constructor(segmentCount: number, compute: (index: number) => readonly string[]) {
+  constructor(segmentCount: number) {
     this.segmentCount = segmentCount;
-    this.compute = compute;
   }
 
-  at(index: number): readonly string[] {
-    const known = this.orders[index];
-    if (known) return known;
+  get(index: number): readonly string[] | undefined {
+    return this.orders[index];
+  }
+
+  /** Returns `order`. */
+  keep(index: number, order: readonly string[]): readonly string[] {
     if (this.roomCount <= 0) {
       this.orders = new Array(this.segmentCount);
       this.roomCount = ENTRIES_MAX_COUNT;
     }
-    const order = this.compute(index);
     this.orders[index] = order;
     this.roomCount -= order.length;
     return order;

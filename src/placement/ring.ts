@@ -29,12 +29,12 @@ export class Ring implements Placement {
     this.nodes = [...nodes];
     this.uuids = [...new Set(nodes.map((node) => node.uuid))].sort();
     this.zones = zonesOf(nodes);
-    this.orders = new OrderCache(countPoints(nodes), (index) => this.walkFrom(index));
+    this.orders = new OrderCache(countPoints(nodes));
   }
 
   order(key: Key): readonly string[] {
     if (this.points.hexes.length === 0) return [];
-    return this.orders.at(this.firstAfter(hexOf(key)));
+    return this.orderFrom(this.firstAfter(hexOf(key)));
   }
 
   segments(): readonly Segment[] {
@@ -44,7 +44,7 @@ export class Ring implements Placement {
 
   /** Returns the preference list of the keys just before a point. */
   orderFrom(index: number): readonly string[] {
-    return this.orders.at(index);
+    return this.orders.get(index) ?? this.orders.keep(index, this.walkFrom(index));
   }
 
   /** Returns the node of a point, and those of the equal points after it. */

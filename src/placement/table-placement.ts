@@ -13,7 +13,7 @@ export class TablePlacement implements Placement {
   private readonly ring: Ring;
   private readonly owners: Partitions;
   private readonly zones: ReadonlyMap<string, string> | null;
-  private readonly orders = new OrderCache(PARTITIONS_COUNT, (partition) => this.orderOf(partition));
+  private readonly orders = new OrderCache(PARTITIONS_COUNT);
   private all: readonly Segment[] | undefined;
 
   /** `nodes`: those of the ring. */
@@ -24,21 +24,23 @@ export class TablePlacement implements Placement {
   }
 
   order(key: Key): readonly string[] {
-    return this.orders.at(partitionOf(key));
+    return this.orderOf(partitionOf(key));
   }
 
   segments(): readonly Segment[] {
     this.all ??= Array.from({ length: PARTITIONS_COUNT }, (_, i) =>
-      segmentOf(firstHex(i), firstHex(i + 1), () => this.orders.at(i)),
+      segmentOf(firstHex(i), firstHex(i + 1), () => this.orderOf(i)),
     );
     return this.all;
   }
 
   private orderOf(partition: number): readonly string[] {
+    const known = this.orders.get(partition);
+    if (known) return known;
     const others = this.ring.order(firstKey(partition));
     const owners = (this.owners[partition] as readonly string[]).filter((uuid) => others.includes(uuid));
     const order = [...new Set([...owners, ...others])];
-    return this.zones ? acrossZones(order, this.zones) : order;
+    return this.orders.keep(partition, this.zones ? acrossZones(order, this.zones) : order);
   }
 }
 
