@@ -44,7 +44,12 @@ export interface GetOptions extends Services {
 /** Callers of `tryOpenSmall` may leave before they call `open`. */
 const TRIED_MAX_COUNT = 1_000;
 
-type Attempt = HedgeOptions<ViewNode, Opened>["attempt"];
+type Attempt<Result = Opened> = HedgeOptions<ViewNode, Result>["attempt"];
+
+/** The rest of a download, and the node that sends it. */
+interface Rest extends OpenedStream {
+  readonly sender: string;
+}
 
 /** The quick attempt failed. `slow`: the node that did not respond in time, to be asked last. */
 interface Tried {
@@ -117,31 +122,38 @@ export class Get {
     }
     const attempt: Attempt = async (node, attemptSignal) => {
       const body = await getVerifiedRange(node.peer, key, range, attemptSignal);
-      return body && this.streamOf(body, key, range);
+      return body && this.streamOf(node, body, key, range);
     };
     const opened = await this.fromAny(key, attempt, signal);
     this.options.onFetched(key);
     return opened;
   }
 
-  /** If the holder of `body` fails on the way, another node sends the rest. */
-  private async streamOf(body: BlobBody, key: Key, range: ByteRange): Promise<OpenedStream> {
-    const stream = await openStream(continuedBody(body, range.start, this.restOpener(key, range.end)), key);
+  /** If the sender of `body` fails on the way, another node sends the rest. */
+  private async streamOf(sender: ViewNode, body: BlobBody, key: Key, range: ByteRange): Promise<OpenedStream> {
+    const stream = await openStream(continuedBody(body, range.start, this.restOpener(sender, key, range.end)), key);
     const { file } = body;
     if (!file) return stream;
     const read = (part: ByteRange, failoverEnd: number) =>
-      continuedRead(file.read(part), part.start, this.restOpener(key, failoverEnd));
+      continuedRead(file.read(part), part.start, this.restOpener(sender, key, failoverEnd));
     return { ...stream, chunks: new FileChunks(stream.chunks, { file, range, read, closeStream: stream.close }) };
   }
 
-  private restOpener(key: Key, end: number): OpenRest {
+  /**
+   * The nodes that have failed during this download are asked last. A replica with a bad sector still opens at once, and may
+   * return the bytes before that sector. It would win against the others, only to hang again.
+   */
+  private restOpener(firstSender: ViewNode, key: Key, end: number): OpenRest {
+    const senders = new Set([firstSender.uuid]);
     return async (from, error) => {
       if (hasCode(error, "CORRUPT")) this.options.log.warn({ key, err: error }, "could not read the rest of a replica");
-      const attempt: Attempt = async (node, signal) => {
+      const attempt: Attempt<Rest> = async (node, signal) => {
         const rest = await getVerifiedRange(node.peer, key, { start: from, end }, signal);
-        return rest && openStream(rest, key);
+        return rest && { ...(await openStream(rest, key)), sender: node.uuid };
       };
-      return (await this.fromAny(key, attempt, undefined)) as OpenedStream;
+      const opened = await this.fromAny(key, attempt, undefined, [...senders]);
+      senders.add(opened.sender);
+      return opened;
     };
   }
 
@@ -205,42 +217,47 @@ export class Get {
 
   private fetch(key: Key, signal?: AbortSignal, slow: string | null = null): Promise<Opened> {
     const attempt: Attempt = (node, attemptSignal, onProgress) => this.openAt(node, key, attemptSignal, onProgress);
-    return this.fromAny(key, attempt, signal, slow);
+    return this.fromAny(key, attempt, signal, slow === null ? [] : [slow]);
   }
 
-  /** Asks the likely holders, and if none of them sends the blob in time, all members. */
-  private async fromAny(
+  /** Asks the likely holders, and if none of them sends the blob in time, all members. `askedLast`: UUIDs. */
+  private async fromAny<Result extends Opened>(
     key: Key,
-    attempt: Attempt,
+    attempt: Attempt<Result>,
     signal: AbortSignal | undefined,
-    slow: string | null = null,
-  ): Promise<Opened> {
+    askedLast: readonly string[] = [],
+  ): Promise<Result> {
     const view = this.options.view();
-    const likely = this.firstCandidates(key, view, slow);
+    const isAskedLast = ({ uuid }: ViewNode) => askedLast.includes(uuid);
+    const likely = movedToEnd(this.firstCandidates(key, view), isAskedLast);
     const timeoutMs = likely.length === 1 ? undefined : GET_FIRST_PHASE_MS;
     const first = await this.hedged({ candidates: likely, attempt, signal, timeoutMs });
     if (first) return first;
     const holders = (await this.holders(key, view, signal)).map(({ node }) => node);
     // no overall time limit: each of these nodes has the blob, and its own deadline
-    const opened = await this.hedged({ candidates: holders, attempt, signal });
+    const opened = await this.hedged({ candidates: movedToEnd(holders, isAskedLast), attempt, signal });
     if (opened) return opened;
     throw new CaskError("DONT_KNOW", `${holders.length} nodes have ${key}, but none of them sent a valid replica`);
   }
 
-  /** This node first if it may have the blob. Suspect nodes and the `slow` one come last. */
-  private firstCandidates(key: Key, view: ClusterView, slow: string | null): ViewNode[] {
+  /** This node first if it may have the blob. Suspect owners come after the others. */
+  private firstCandidates(key: Key, view: ClusterView): ViewNode[] {
     const others = view.order(key).filter((node) => node.uuid !== view.self);
     const owners = others.slice(0, view.replication);
-    const isLast = ({ suspect, uuid }: ViewNode) => suspect || uuid === slow;
-    const inTurn = [...owners.filter((node) => !isLast(node)), ...owners.filter(isLast)];
+    const inTurn = movedToEnd(owners, ({ suspect }) => suspect);
     return this.options.mayBeHere(key) ? [view.ownNode, ...inTurn] : [...inTurn, view.ownNode];
   }
 
-  private async hedged(
-    asking: Pick<HedgeOptions<ViewNode, Opened>, "candidates" | "attempt" | "signal" | "timeoutMs">,
-  ): Promise<Opened | null> {
+  private async hedged<Result extends Opened>(
+    asking: Pick<HedgeOptions<ViewNode, Result>, "candidates" | "attempt" | "signal" | "timeoutMs">,
+  ): Promise<Result | null> {
     const { clock, log, view } = this.options;
-    const { result, failed } = await hedge({ ...asking, delayMs: GET_HEDGE_MS, discard: closeOpened, clock });
+    const { result, failed } = await hedge<ViewNode, Result>({
+      ...asking,
+      delayMs: GET_HEDGE_MS,
+      discard: closeOpened,
+      clock,
+    });
     for (const { candidate, error } of failed) {
       const level = candidate.uuid === view().self || hasCode(error, "CORRUPT") ? "warn" : "debug";
       log[level]({ node: candidate.uuid, err: error }, "could not read a replica");
@@ -277,12 +294,16 @@ export class Get {
     const view = this.options.view();
     const isRemote = node.uuid !== view.self;
     if (isRemote && view.isOwner(key)) this.options.onFetched(key, true);
-    if (!isSmall(body.sizeBytes)) return this.streamOf(body, key, { start: 0, end: body.sizeBytes - 1 });
+    if (!isSmall(body.sizeBytes)) return this.streamOf(node, body, key, { start: 0, end: body.sizeBytes - 1 });
     const chunks = isRemote ? reporting(body.chunks, onProgress) : body.chunks;
     const bytes = await readVerified({ ...body, chunks }, key);
     this.options.cache.put(key, bytes);
     return { kind: "whole", sizeBytes: bytes.length, bytes };
   }
+}
+
+function movedToEnd(nodes: readonly ViewNode[], isMoved: (node: ViewNode) => boolean): ViewNode[] {
+  return [...nodes.filter((node) => !isMoved(node)), ...nodes.filter(isMoved)];
 }
 
 async function* reporting(chunks: AsyncIterable<Uint8Array>, onProgress: () => void): AsyncGenerator<Uint8Array> {

@@ -37,6 +37,8 @@ export const PEER_STALL_TIMEOUT_MS = 3_000;
 export const PEER_SYNC_MIN_BYTES_PER_MS = 20_000;
 /** If a peer has not begun to answer a GET after this time, the next one is asked too. */
 export const GET_HEDGE_MS = 250;
+/** A job of a send thread that takes longer is recalled. The main thread then finds out whether the disk is slow or hangs. */
+export const SEND_JOB_TIMEOUT_MS = 500;
 /** Time limit for the local disk. A GET asks other nodes earlier. */
 export const LOCAL_READ_TIMEOUT_MS = 5_000;
 /** Keys per existence request. */

@@ -130,7 +130,7 @@ export class ReplicaReader {
       sizeBytes,
       isVerified: true,
       chunks: chunksIn(range),
-      file: borrow && { sizeBytes, fingerprints: known, borrow, read: chunksIn },
+      file: borrow && { key, sizeBytes, fingerprints: known, borrow, read: chunksIn },
       close: () => this.close(blob),
       hashed: async () => undefined,
     };

@@ -1,6 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
 import { KIB } from "../limits.ts";
 import { programModule } from "../program-files.ts";
+import { ReadLimit } from "./read-limit.ts";
 import type { BatchAnswer, BatchedRead, ReadBatch } from "./read-thread-entry.ts";
 import { Thread } from "./thread.ts";
 
@@ -120,13 +121,22 @@ export function readInThread(): void {
 
 let active = 0;
 
+/** Within a file, a small replica is known by its position. */
+const limits = new WeakMap<FileHandle, ReadLimit>();
+
+function limitOf(handle: FileHandle): ReadLimit {
+  const limit = limits.get(handle) ?? new ReadLimit();
+  limits.set(handle, limit);
+  return limit;
+}
+
 /** Reads `length` bytes, or fewer at the end of the file. Rejects with the system's error. `into`: pooled memory. */
 export async function readBytes(handle: FileHandle, length: number, position: number, into?: Buffer): Promise<Buffer> {
   active++;
   try {
     return (
       (await sharedThread.read(handle, length, position, active, into)) ??
-      (await readFully(handle, into ?? Buffer.allocUnsafeSlow(length), position))
+      (await limitOf(handle).run(position, () => readFully(handle, into ?? Buffer.allocUnsafeSlow(length), position)))
     );
   } finally {
     active--;

@@ -2,17 +2,21 @@
  * The program of the `SendThreads`. Its reads are asynchronous and its writes never block, so neither a cold or hanging
  * disk nor a slow client holds up its other jobs.
  */
+
 import { read } from "node:fs";
 import { promisify } from "node:util";
 import { Fingerprinter } from "../../core/hashing/fingerprinter.ts";
-import { READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import type { Key } from "../../core/key.ts";
+import { READ_CHUNK_BYTES, SEND_JOB_TIMEOUT_MS, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { UNUSED_BYTES } from "../../core/memory/buffer-pool.ts";
+import { ReadLimit } from "../../core/threads/read-limit.ts";
 import { answerConcurrently } from "../../core/threads/thread.ts";
 import { type Block, blockAt } from "../../replica/fingerprints.ts";
 import { type BorrowedSocket, writeBorrowed } from "./socket-loan.ts";
 
 export interface SendJob {
   readonly socket: BorrowedSocket;
+  readonly key: Key;
   readonly fileFd: number;
   readonly fileBytes: number;
   readonly blockBytes: number;
@@ -30,6 +34,7 @@ export interface SendJob {
 export type SendAnswer = Uint8Array | null;
 
 const readAt = promisify(read);
+const readLimit = new ReadLimit(1);
 
 /** Each running job has one. */
 const freeBuffers: Buffer[] = [];
@@ -50,12 +55,14 @@ answerConcurrently(async (job: SendJob): Promise<SendAnswer> => {
 });
 
 async function send(job: SendJob, buffer: Buffer): Promise<SendAnswer> {
+  // By then the job has been recalled, and must not keep its place behind a read that hangs.
+  const timeout = AbortSignal.timeout(SEND_JOB_TIMEOUT_MS);
   let expected = job.fingerprints;
   for (let at = job.start; at < job.end; ) {
     const blocks = nextBlocks(job, at, buffer.length);
     const from = (blocks[0] as Block).start;
     const length = (blocks.at(-1) as Block).end - from;
-    const { bytesRead } = await readAt(job.fileFd, buffer, 0, length, from);
+    const { bytesRead } = await readLimit.run(job.key, () => readAt(job.fileFd, buffer, 0, length, from), timeout);
     if (bytesRead < length) return null;
     const found = fingerprintsOf(blocks.map(({ start, end }) => buffer.subarray(start - from, end - from)));
     if (!found.equals(expected.subarray(0, found.length))) return null;

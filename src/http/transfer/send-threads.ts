@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import { SystemClock } from "../../core/async/clock.ts";
 import { FINGERPRINT_BYTES } from "../../core/hashing/fingerprinter.ts";
+import { SEND_JOB_TIMEOUT_MS } from "../../core/limits.ts";
 import { programModule } from "../../core/program-files.ts";
 import { Thread } from "../../core/threads/thread.ts";
 import type { ByteRange } from "../../peer/peer.ts";
@@ -19,9 +20,6 @@ const IS_TESTED_RUNTIME =
 
 /** Each job holds a buffer. Further downloads go on in the main thread instead of waiting. */
 const JOBS_PER_THREAD = 16;
-
-/** A job that takes longer is recalled. The main thread then finds out whether the disk is slow or hangs. */
-export const JOB_TIMEOUT_MS = 500;
 
 /** Leaves out `close`, which rejects the open questions while the thread still runs. */
 type SendThread = Pick<Thread<SendJob, SendAnswer>, "ask" | "isReady" | "hasDied">;
@@ -68,7 +66,7 @@ export class SendThreads {
         slot.jobCount--;
         loan.onBorrowerDone();
       });
-    const cancel = this.clock.timer(JOB_TIMEOUT_MS, () => loan.recall());
+    const cancel = this.clock.timer(SEND_JOB_TIMEOUT_MS, () => loan.recall());
     const sentBytes = await loan.ended;
     cancel();
     return { sentBytes, nextBytes };
@@ -84,12 +82,12 @@ export class SendThreads {
   }
 }
 
-function blocksOf({ sizeBytes, fingerprints }: FileExtent["file"], { start, end }: ByteRange) {
+function blocksOf({ key, sizeBytes, fingerprints }: FileExtent["file"], { start, end }: ByteRange) {
   const blockBytes = blockBytesOf(sizeBytes, fingerprints);
   const offsetOf = (at: number) => blockAt(at, sizeBytes, blockBytes).index * FINGERPRINT_BYTES;
   // This is a copy, because a message would carry all the memory around a view.
   const needed = new Uint8Array(fingerprints.subarray(offsetOf(start), offsetOf(end) + FINGERPRINT_BYTES));
-  return { fileBytes: sizeBytes, blockBytes, fingerprints: needed, start, end: end + 1 };
+  return { key, fileBytes: sizeBytes, blockBytes, fingerprints: needed, start, end: end + 1 };
 }
 
 /** `withParts` gives it threads. */

@@ -2,6 +2,7 @@ import { type BigIntStats, constants } from "node:fs";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { ByteBudget } from "../../core/memory/byte-budget.ts";
+import type { ReadLimit } from "../../core/threads/read-limit.ts";
 import type { Generation, Stat, StoredBlob } from "../backend.ts";
 import type { FileSystem } from "../fs/file-system.ts";
 import type { Layout } from "../fs/layout.ts";
@@ -37,18 +38,21 @@ export interface BlobFileOptions {
   readonly files: FileSystem;
   readonly layout: Layout;
   readonly readBudget: ByteBudget;
+  readonly readLimit: ReadLimit;
 }
 
 /** Returns null if the blob is absent in both layouts. Rejects if that can't be determined. */
-export async function openBlobFile({ files, layout, readBudget }: BlobFileOptions, key: Key): Promise<BlobFile | null> {
+export async function openBlobFile(options: BlobFileOptions, key: Key): Promise<BlobFile | null> {
+  const { files, layout, readBudget, readLimit } = options;
   return firstPresent(files, layout, key, async (path, isLegacy) => {
     const handle = await files.open(path, READ_FLAGS);
     try {
       const place = located(await handle.stat({ bigint: true }), path, isLegacy);
       const file = new SharedFile(handle);
+      const inTurn = (read: () => Promise<Buffer>) => readLimit.run(`${key} ${place.generation}`, read, file.closed);
       return {
         ...place,
-        chunks: (start = 0, end = place.sizeBytes - 1) => readRange({ handle, start, end, path, readBudget }),
+        chunks: (start = 0, end = place.sizeBytes - 1) => readRange({ handle, start, end, path, readBudget, inTurn }),
         borrow: (use) => file.borrow(use),
         close: () => file.close(),
       };

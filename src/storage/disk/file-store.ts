@@ -5,6 +5,7 @@ import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { ByteBudget } from "../../core/memory/byte-budget.ts";
 import type { Random } from "../../core/random.ts";
+import { ReadLimit } from "../../core/threads/read-limit.ts";
 import type { CommitOutcome, Generation, Stat, StoredBlob } from "../backend.ts";
 import { type Comparison, commitOver, compare } from "../fs/commit-rule.ts";
 import { DirectFiles } from "../fs/direct-io.ts";
@@ -44,6 +45,7 @@ export class FileStore {
   readonly staging: Staging;
   readonly fingerprints: FingerprintFiles;
   readonly readBudget = new ByteBudget(memorySizes().largeReadBytes);
+  readonly readLimit = new ReadLimit();
   /**
    * After a failed sync the kernel may have dropped bytes, and reports the next sync as a success.
    * So until a restart, an existing file is written again, not only synced.

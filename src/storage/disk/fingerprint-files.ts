@@ -2,6 +2,7 @@ import { constants } from "node:fs";
 import { dirname, join } from "node:path";
 import { messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
+import { ReadLimit } from "../../core/threads/read-limit.ts";
 import { readFully } from "../../core/threads/read-thread.ts";
 import { type FileSystem, removeIfThere, withFile, writeAll } from "../fs/file-system.ts";
 import { isPair, keyOfFile, type Layout } from "../fs/layout.ts";
@@ -20,6 +21,7 @@ export class FingerprintFiles {
   private readonly files: FileSystem;
   private readonly layout: Layout;
   private readonly onNotice: (message: string) => void;
+  private readonly readLimit = new ReadLimit();
   /** A full or read-only disk fails for every replica. Only the first failure in a row is reported. */
   private isFailing = false;
 
@@ -31,8 +33,9 @@ export class FingerprintFiles {
 
   async read(key: Key, maxBytes: number): Promise<Buffer | null> {
     const path = this.layout.fingerprintsOf(key);
+    const read = () => withFile(this.files, path, READ_FLAGS, (handle) => readFully(handle, Buffer.alloc(maxBytes), 0));
     try {
-      return await withFile(this.files, path, READ_FLAGS, (handle) => readFully(handle, Buffer.alloc(maxBytes), 0));
+      return await this.readLimit.run(key, read);
     } catch (error) {
       if (!isAbsent(error)) this.report("read", error);
       return null;

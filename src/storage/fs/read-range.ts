@@ -18,6 +18,8 @@ export interface ReadRangeOptions {
   readonly path: string;
   /** The budget for large buffers. Without any left, reads are small. */
   readonly readBudget: ByteBudget;
+  /** Runs each read when it is its turn. By default, all run at once. */
+  readonly inTurn?: (read: () => Promise<Buffer>) => Promise<Buffer>;
 }
 
 interface Chunk {
@@ -98,7 +100,12 @@ function giveUp({ bytes, release }: Chunk): void {
   bytes.then(releaseBuffer, () => undefined).then(release);
 }
 
-function readChunk(
+function readChunk(options: ReadRangeOptions, at: number, length: number, pool: BufferPool | null): Promise<Buffer> {
+  const read = () => readNow(options, at, length, pool);
+  return options.inTurn ? options.inTurn(read) : read();
+}
+
+function readNow(
   { handle, path }: ReadRangeOptions,
   at: number,
   length: number,

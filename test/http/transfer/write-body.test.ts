@@ -46,14 +46,22 @@ test("a download tries a failing disk once in a thread and once on the main thre
   other.blobs.set(KEY, BLOB);
   const getAtOther = jest.spyOn(other, "get");
   const readOnMainThread = jest.fn(readFailingDisk);
-  own.get = async (_key, range = { start: 0, end: BLOB.length - 1 }): Promise<BlobBody> => ({
-    sizeBytes: BLOB.length,
-    isVerified: true,
-    chunks: readFailingDisk(range),
-    file: { sizeBytes: BLOB.length, fingerprints: new Uint8Array(), borrow: (use) => use(-1), read: readOnMainThread },
-    close: () => undefined,
-    hashed: async () => undefined,
-  });
+  own.get = jest.fn(
+    async (_key, range = { start: 0, end: BLOB.length - 1 }): Promise<BlobBody> => ({
+      sizeBytes: BLOB.length,
+      isVerified: true,
+      chunks: readFailingDisk(range),
+      file: {
+        key: KEY,
+        sizeBytes: BLOB.length,
+        fingerprints: new Uint8Array(),
+        borrow: (use) => use(-1),
+        read: readOnMainThread,
+      },
+      close: () => undefined,
+      hashed: async () => undefined,
+    }),
+  );
   jest.spyOn(SEND_THREADS, "canSendTo").mockReturnValue(true);
   const sendInThread = jest.spyOn(SEND_THREADS, "send").mockImplementation(async (socket, _file, { start }) => {
     const readable = BLOB.subarray(start, READABLE_BYTES);
@@ -77,6 +85,7 @@ test("a download tries a failing disk once in a thread and once on the main thre
 
   expect(received.equals(content)).toBe(true);
   expect(getAtOther.mock.calls.map(([, range]) => range)).toEqual([{ start: READABLE_BYTES, end: content.length - 1 }]);
+  expect(own.get).toHaveBeenCalledTimes(1);
   expect(sendInThread).toHaveBeenCalledTimes(1);
   expect(readOnMainThread).toHaveBeenCalledTimes(1);
 });
