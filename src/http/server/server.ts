@@ -51,6 +51,7 @@ export class HttpServer {
   private readonly acceptors: Acceptors;
   private readonly sockets = new Set<Socket>();
   private readonly fastPath: FastPath | undefined;
+  private readonly turns: PipelinedRequests;
   private stopping = false;
 
   constructor(options: ServerOptions) {
@@ -63,6 +64,7 @@ export class HttpServer {
       if (this.stopping) response.shouldKeepAlive = false;
       options.handler(request, response);
     });
+    this.turns = turns;
     const handler: RequestListener = (request, response) => {
       request.url = originForm(request.url as string);
       if (options.tls && !turns.hasWaiting(request.socket)) keepParsing(request.socket);
@@ -141,10 +143,9 @@ export class HttpServer {
     const cancel = clock.timer(STOP_TIMEOUT_MS, () => this.server.closeAllConnections());
     const closed = this.acceptors.close();
     await this.fastPath?.stop();
-    this.server.close();
     let cancelLook: () => void = () => undefined;
     const closeUnused = () => {
-      this.server.closeIdleConnections();
+      if (!this.hasUnsentEnd()) this.server.closeIdleConnections();
       for (const socket of this.sockets) if (socket.bytesRead === 0) socket.destroy();
       cancelLook = clock.timer(STOP_LOOK_EVERY_MS, closeUnused);
     };
@@ -152,6 +153,16 @@ export class HttpServer {
     await closed;
     cancel();
     cancelLook();
+    this.server.close(); // ends the timer that checks the connections
+  }
+
+  /**
+   * For Node.js, a connection is idle as soon as its response has ended, even if the last bytes still wait for a slow
+   * client. `closeIdleConnections` and `close` would discard those bytes. Neither can spare a connection, and only they
+   * know which ones have begun a request. So the idle connections stay open until no such bytes are left.
+   */
+  private hasUnsentEnd(): boolean {
+    return [...this.sockets].some((socket) => socket.writableLength > 0 && !this.turns.isInsideResponse(socket));
   }
 }
 

@@ -6,7 +6,7 @@ import * as https from "node:https";
 import { connect, Server } from "node:net";
 import * as tls from "node:tls";
 import { SystemClock } from "../../../src/core/async/clock.ts";
-import { STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
+import { MIB, STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
 import type { ServerOptions } from "../../../src/http/server/server.ts";
 import { HttpServer } from "../../../src/http/server/server.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -72,6 +72,17 @@ describe.each(["http", "https"] as const)("a server that shuts down (%s)", (prot
     expect(Buffer.concat(await response.toArray()).toString()).toBe("whole");
     await stopped;
     agent.destroy();
+  });
+
+  test("sends all of a response that has ended, but that its client has not read yet", async () => {
+    const body = Buffer.alloc(32 * MIB); // more than the system buffers
+    const { server, clock, port } = await serving((_req, res) => void res.end(body));
+    const client = protocol === "http" ? http : https;
+    const [response] = (await once(client.get({ ...AT, port }), "response")) as [IncomingMessage];
+    const stopped = server.stop();
+    await until(() => clock.looks > 3);
+    expect(Buffer.concat(await response.toArray()).length).toBe(body.length);
+    await stopped;
   });
 
   test("does not wait for a connection without a request", async () => {
