@@ -47,7 +47,13 @@ export class PipelinedRequests {
   private next(socket: Socket): void {
     this.current.delete(socket);
     const next = socket.writable ? this.waiting.get(socket)?.shift() : undefined;
-    if (next) this.begin(socket, next);
-    else this.waiting.delete(socket);
+    if (!next) {
+      this.waiting.delete(socket);
+      return;
+    }
+    // Node.js resets the timeout only for a request that finds the connection idle. This one would inherit the stall
+    // timeout of a download, which would cut it if it is a long poll.
+    socket.setTimeout(0);
+    this.begin(socket, next);
   }
 }

@@ -28,8 +28,8 @@ export interface SendJob {
 }
 
 /**
- * If the socket became full, some verified bytes that follow those that were sent. Only the main thread can wait for a
- * socket, and does so by writing them. Null if the job was done or has failed, which the count of sent bytes tells.
+ * Some verified bytes that follow those that were sent, or null if the job has failed. The main thread writes them, because
+ * only it can wait for a full socket or end a response. So the last byte of a job is always among the bytes that it gets.
  */
 export type SendAnswer = Uint8Array | null;
 
@@ -58,7 +58,7 @@ async function send(job: SendJob, buffer: Buffer): Promise<SendAnswer> {
   // By then the job has been recalled, and must not keep its place behind a read that hangs.
   const timeout = AbortSignal.timeout(SEND_JOB_TIMEOUT_MS);
   let expected = job.fingerprints;
-  for (let at = job.start; at < job.end; ) {
+  for (let at = job.start; ; ) {
     const blocks = nextBlocks(job, at, buffer.length);
     const from = (blocks[0] as Block).start;
     const length = (blocks.at(-1) as Block).end - from;
@@ -68,11 +68,10 @@ async function send(job: SendJob, buffer: Buffer): Promise<SendAnswer> {
     if (!found.equals(expected.subarray(0, found.length))) return null;
     expected = expected.subarray(found.length);
     const wanted = buffer.subarray(at - from, Math.min(length, job.end - from));
-    const sentBytes = writeBorrowed(job.socket, wanted);
+    const sentBytes = writeBorrowed(job.socket, wanted.subarray(0, job.end - 1 - at));
     if (sentBytes < wanted.length) return new Uint8Array(wanted.subarray(sentBytes).subarray(0, READ_CHUNK_BYTES));
     at += sentBytes;
   }
-  return null;
 }
 
 /**

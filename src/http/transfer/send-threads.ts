@@ -49,7 +49,7 @@ export class SendThreads {
   }
 
   /**
-   * Sends as much of a range as the socket takes at once. Sends less, or nothing, if anything stands in the way, and never
+   * Sends as much of a range as the socket takes at once, but never its last byte. Sends less, or nothing, if anything stands in the way, and never
    * rejects. Nothing else may write to the socket meanwhile.
    */
   async send(socket: Socket, file: FileExtent["file"], range: ByteRange): Promise<Sent> {

@@ -150,8 +150,7 @@ export async function send(res: ServerResponse, { opened, status, headers, stall
   try {
     if (res.destroyed) return;
     res.writeHead(status, headers);
-    await writeBody(res, opened.chunks);
-    if (!res.destroyed) res.end();
+    await writeBody(res, opened.chunks, Number(headers["content-length"] ?? Number.POSITIVE_INFINITY));
   } catch (error) {
     res.destroy(); // an incomplete body is the only way to report the error now
     throw error;

@@ -17,19 +17,35 @@ const STEP_BYTES = 16 * MIB;
 /** A thread that gets less out in one step has met a slow client, which the main thread serves at less cost. */
 const WORTHWHILE_BYTES = 512 * KIB;
 
-/** Writes a stream to a response whose headers are set. Returns early if the client has left. */
-export async function writeBody(res: ServerResponse, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+/** A response that is being written. */
+interface Body {
+  readonly res: ServerResponse;
+  /** Infinite if the response has no Content-Length. */
+  unsentBytes: number;
+}
+
+/** Writes a stream to a response whose headers are set, and ends it. Returns early if the client has left. */
+export async function writeBody(
+  res: ServerResponse,
+  chunks: AsyncIterable<Uint8Array>,
+  lengthBytes: number,
+): Promise<void> {
+  await writeStream({ res, unsentBytes: lengthBytes }, chunks);
+  if (!isOver(res)) res.end();
+}
+
+async function writeStream(body: Body, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   if (chunks instanceof JoinedChunks) {
     for await (const part of chunks.parts) {
-      await writeBody(res, part);
-      if (res.destroyed) return;
+      await writeStream(body, part);
+      if (isOver(body.res)) return;
     }
-  } else if (chunks instanceof FileChunks && suitsThreads(res, chunks.extent)) {
-    await chunks.extent.file.borrow(() => writeExtent(res, chunks.extent));
+  } else if (chunks instanceof FileChunks && suitsThreads(body.res, chunks.extent)) {
+    await chunks.extent.file.borrow(() => writeExtent(body, chunks.extent));
   } else {
     // A frame from another node arrives in several small chunks.
     const gathers = !(chunks instanceof FileChunks) && memorySizes().isAmple;
-    await writeChunks(res, chunks, gathers ? FRAME_PAYLOAD_MAX_BYTES : 0);
+    await writeChunks(body, chunks, gathers ? FRAME_PAYLOAD_MAX_BYTES : 0);
   }
 }
 
@@ -37,21 +53,40 @@ export async function writeBody(res: ServerResponse, chunks: AsyncIterable<Uint8
  * Returns how many bytes it has written. Node.js sends the chunks of one tick in one system call, and may collect
  * `gatheredBytes` for it.
  */
-async function writeChunks(res: ServerResponse, chunks: AsyncIterable<Uint8Array>, gatheredBytes = 0): Promise<number> {
+async function writeChunks(body: Body, chunks: AsyncIterable<Uint8Array>, gatheredBytes = 0): Promise<number> {
+  const { res } = body;
   let writtenBytes = 0;
   for await (const chunk of chunks) {
-    if (res.destroyed) {
+    if (isOver(res)) {
       releaseBuffer(chunk);
       break;
     }
     writtenBytes += chunk.length;
-    assertNotReleased(chunk);
-    // The buffer may be reused only after the operating system has the bytes.
-    const hasRoom = res.write(chunk, (error) => error || releaseBuffer(chunk));
+    const hasRoom = writeChunk(body, chunk);
     const isGathering = res.socket?.writable === true && res.writableLength < gatheredBytes;
-    if (!hasRoom && !isGathering) await drainedOrClosed(res);
+    if (!hasRoom && !isGathering && !isOver(res)) await drainedOrClosed(res);
   }
   return writtenBytes;
+}
+
+/**
+ * Returns whether the response can take more bytes.
+ *
+ * The response ends in the same tick as its last byte is written. A client that has all bytes closes the connection or sends
+ * its next request at once, and does not wait until the stream or a thread has reported its end. Node.js would count the
+ * download as interrupted, or take the next request for a pipelined one. That is also why no thread sends the last byte.
+ */
+function writeChunk(body: Body, chunk: Uint8Array): boolean {
+  assertNotReleased(chunk);
+  // The buffer may be reused only after the operating system has the bytes.
+  const hasRoom = body.res.write(chunk, (error) => error || releaseBuffer(chunk));
+  body.unsentBytes -= chunk.length;
+  if (body.unsentBytes === 0) body.res.end();
+  return hasRoom;
+}
+
+function isOver(res: ServerResponse): boolean {
+  return res.destroyed || res.writableEnded;
 }
 
 /** A thread writes bare bytes, so it can serve only a response that Node.js would not frame or drop. */
@@ -64,23 +99,25 @@ function suitsThreads({ socket, chunkedEncoding, req }: ServerResponse, { range 
  * Threads handle no errors: they only stop. The main thread then takes the next step in the usual way, which reports a
  * corrupt block or a failing disk, and fetches the rest of the extent from another node.
  */
-async function writeExtent(res: ServerResponse, extent: FileExtent): Promise<void> {
+async function writeExtent(body: Body, extent: FileExtent): Promise<void> {
+  const { res } = body;
   const { file, range } = extent;
   const socket = res.socket as Socket;
   const stepFrom = (start: number) => ({ start, end: Math.min(range.end, start + STEP_BYTES - 1) });
   extent.closeStream();
   res.flushHeaders();
-  for (let at = range.start; at <= range.end && !res.destroyed; ) {
+  for (let at = range.start; at <= range.end && !isOver(res); ) {
     await flushed(socket);
     const step = stepFrom(at);
     const { sentBytes, nextBytes } = await SEND_THREADS.send(socket, file, step);
     // Node.js has not seen that progress, and would take the client for a stalled one.
     if (sentBytes > 0) socket.setTimeout(socket.timeout ?? 0);
-    if (nextBytes && !res.destroyed) res.write(nextBytes);
+    body.unsentBytes -= sentBytes;
+    if (nextBytes && !res.destroyed) writeChunk(body, nextBytes);
     at += sentBytes + (nextBytes?.length ?? 0);
     if (at > range.end || res.destroyed) return;
-    const hasFailed = nextBytes === null && at <= step.end;
-    if (hasFailed || sentBytes < WORTHWHILE_BYTES) at += await writeChunks(res, extent.read(stepFrom(at), range.end));
+    const hasFailed = nextBytes === null;
+    if (hasFailed || sentBytes < WORTHWHILE_BYTES) at += await writeChunks(body, extent.read(stepFrom(at), range.end));
   }
 }
 

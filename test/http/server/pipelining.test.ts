@@ -43,6 +43,16 @@ test("handles a pipelined request only after the response to the one before it w
   }
 });
 
+test("a pipelined request does not inherit the timeout of the response before it", async () => {
+  const client = await RawClient.at(server.port);
+  await server.sendPiece(client, get("/1") + get("/2"));
+  await untilHandled(1);
+  responses[0]?.setTimeout(3_600_000).end();
+  await untilHandled(2);
+  expect(responses[1]?.req.socket.timeout).toBe(0);
+  responses[1]?.end();
+});
+
 test("does not handle requests whose client has gone", async () => {
   const client = await RawClient.at(server.port);
   await server.sendPiece(client, get("/1") + get("/2"));

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Get } from "../../../src/blobs/get.ts";
 import { CaskError } from "../../../src/core/errors.ts";
@@ -28,9 +28,12 @@ async function* readFailingDisk({ start }: ByteRange): AsyncGenerator<Uint8Array
   throw new CaskError("STORAGE_FAILED", "the disk hangs");
 }
 
-async function download(opened: Opened): Promise<Buffer> {
+async function download(opened: Opened, onResponse: (res: ServerResponse) => void = () => undefined): Promise<Buffer> {
   const headers = { "content-length": opened.sizeBytes, connection: "close" };
-  const server = createServer((_, res) => void send(res, { opened, status: 200, headers, stallMs: 30_000 }));
+  const server = createServer((_, res) => {
+    onResponse(res);
+    void send(res, { opened, status: 200, headers, stallMs: 30_000 });
+  });
   await once(server.listen(0, "127.0.0.1"), "listening");
   try {
     const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
@@ -88,4 +91,20 @@ test("a download tries a failing disk once in a thread and once on the main thre
   expect(own.get).toHaveBeenCalledTimes(1);
   expect(sendInThread).toHaveBeenCalledTimes(1);
   expect(readOnMainThread).toHaveBeenCalledTimes(1);
+});
+
+test("a response has ended when its client has the last byte, even if the stream has not", async () => {
+  const streamEnd = Promise.withResolvers<void>();
+  async function* chunks() {
+    yield BLOB.subarray(0, MIB);
+    await streamEnd.promise;
+  }
+  let response: ServerResponse | undefined;
+
+  await download({ kind: "stream", sizeBytes: MIB, chunks: chunks(), close: () => undefined }, (res) => {
+    response = res;
+  });
+
+  expect(response?.writableEnded).toBe(true);
+  streamEnd.resolve();
 });
