@@ -42,7 +42,7 @@ interface ShownSetting {
 const ROWS: Readonly<Record<string, Setting>> = SETTINGS;
 
 /** Each sync occupies a thread, so libuv's four are too few for concurrent uploads. Sixteen slow downloads down. */
-const DISK_THREADS_COUNT = 8;
+export const DISK_THREADS_COUNT = 8;
 
 /** Must be called before the first asynchronous file access, when libuv reads the variable. */
 export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_MAX_PROCS">): void {

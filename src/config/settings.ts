@@ -141,6 +141,11 @@ export const SETTINGS = {
     desc: "Largest upload in one request, and largest part. Copies through S3 may always have 5 GiB",
   }),
   CASK_MAX_PROCS: v.whole(1, 1024)({ shown: "8", example: "16", desc: "Threads that read and write files" }),
+  CASK_SEND_THREADS: v.flag({
+    default: "true",
+    example: "false",
+    desc: "Send large downloads from several threads. With false, the main thread sends them",
+  }),
   CASK_READ_TIMEOUT: v.seconds(0.1)({ default: "30s", example: "2m", desc: "Timeout for clients that send nothing" }),
   CASK_WRITE_TIMEOUT: v.seconds(0.1)({
     default: "30s",

@@ -4,6 +4,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { Identity } from "../cluster/identity.ts";
 import type { Config } from "../config/config.ts";
+import { DISK_THREADS_COUNT } from "../config/config.ts";
 import { budgetOf } from "../config/memory-setting.ts";
 import { readTakeover, TAKEOVER_FILE } from "../config/minio/takeover-state.ts";
 import { summaryOf } from "../config/summary.ts";
@@ -17,6 +18,7 @@ import { loadLateModules } from "../core/late.ts";
 import { DAY_MS } from "../core/limits.ts";
 import { memorySizes, setBudget } from "../core/memory/budget.ts";
 import { SystemRandom } from "../core/random.ts";
+import { READS_PER_REPLICA } from "../core/threads/read-limit.ts";
 import { BUILD } from "../core/version.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { batched } from "../http/server/batched.ts";
@@ -106,6 +108,13 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
   });
 }
 
+/** Each send thread can lose a disk thread to a hanging replica, and one disk thread must remain even then. */
+function sendThreadCountOf({ CASK_SEND_THREADS, CASK_MAX_PROCS }: NodeDependencies["config"]): number {
+  if (!CASK_SEND_THREADS) return 0;
+  const spareDiskThreads = (CASK_MAX_PROCS ?? DISK_THREADS_COUNT) - READS_PER_REPLICA - 1;
+  return Math.min(memorySizes().sendThreadCount, availableParallelism(), Math.max(0, spareDiskThreads));
+}
+
 /** Opens the data folder and builds the parts. Releases the folder if that or `complete` fails. */
 export async function withParts<T>(
   dependencies: NodeDependencies,
@@ -116,7 +125,7 @@ export async function withParts<T>(
   const all = { ...dependencies, clock, random, machine, rates, wiring };
   setBudget(budgetOf(config));
   HASH_POOL.maxThreads = Math.min(memorySizes().hashThreadCount, availableParallelism());
-  SEND_THREADS.maxThreads = Math.min(memorySizes().sendThreadCount, availableParallelism());
+  SEND_THREADS.allow(sendThreadCountOf(config), log);
   // In a cluster, the pause of a late module would look like a slow node.
   if (config.CASK_GOSSIP_PORT !== "off") await loadClusterModules();
   const opened = await openBackend(config, {

@@ -54,6 +54,11 @@ export class Thread<Question, Answer> {
     return this.hasStarted && this.ended !== undefined;
   }
 
+  /** Why the thread has ended or could not start. Undefined until then. */
+  get failure(): Error | undefined {
+    return this.ended;
+  }
+
   /** Rejects if the thread has ended, or ends before its answer. */
   async ask(question: Question): Promise<Answer> {
     this.start();

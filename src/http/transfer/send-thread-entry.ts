@@ -28,10 +28,11 @@ export interface SendJob {
 }
 
 /**
- * Some verified bytes that follow those that were sent, or null if the job has failed. The main thread writes them, because
- * only it can wait for a full socket or end a response. So the last byte of a job is always among the bytes that it gets.
+ * Some verified bytes that follow those that were sent. The main thread writes them, because only it can wait for a full
+ * socket or end a response. So a thread never sends the last byte of a job. "mismatch": a block differs from its
+ * fingerprint. Null: the job has failed in another way.
  */
-export type SendAnswer = Uint8Array | null;
+export type SendAnswer = Uint8Array | "mismatch" | null;
 
 const readAt = promisify(read);
 const readLimit = new ReadLimit(1);
@@ -65,7 +66,7 @@ async function send(job: SendJob, buffer: Buffer): Promise<SendAnswer> {
     const { bytesRead } = await readLimit.run(job.key, () => readAt(job.fileFd, buffer, 0, length, from), timeout);
     if (bytesRead < length) return null;
     const found = fingerprintsOf(blocks.map(({ start, end }) => buffer.subarray(start - from, end - from)));
-    if (!found.equals(expected.subarray(0, found.length))) return null;
+    if (!found.equals(expected.subarray(0, found.length))) return "mismatch";
     expected = expected.subarray(found.length);
     const wanted = buffer.subarray(at - from, Math.min(length, job.end - from));
     const sentBytes = writeBorrowed(job.socket, wanted.subarray(0, job.end - 1 - at));

@@ -1,14 +1,17 @@
 import type { Socket } from "node:net";
-import { SystemClock } from "../../core/async/clock.ts";
+import { type Clock, SystemClock } from "../../core/async/clock.ts";
+import { messageOf } from "../../core/errors.ts";
 import { FINGERPRINT_BYTES } from "../../core/hashing/fingerprinter.ts";
+import type { Key } from "../../core/key.ts";
 import { SEND_JOB_TIMEOUT_MS } from "../../core/limits.ts";
+import type { Logger } from "../../core/log.ts";
 import { programModule } from "../../core/program-files.ts";
 import { Thread } from "../../core/threads/thread.ts";
 import type { ByteRange } from "../../peer/peer.ts";
 import type { FileExtent } from "../../replica/file-chunks.ts";
 import { blockAt, blockBytesOf } from "../../replica/fingerprints.ts";
 import type { SendAnswer, SendJob } from "./send-thread-entry.ts";
-import { descriptorOf, SocketLoan } from "./socket-loan.ts";
+import { canDelayClosing, descriptorOf, SocketLoan } from "./socket-loan.ts";
 
 /** A loan relies on how Node.js closes sockets, so it is used only with the versions on which its tests run. */
 export const TESTED_NODE_MAJORS: readonly number[] = [22, 24, 26];
@@ -21,8 +24,11 @@ const IS_TESTED_RUNTIME =
 /** Each job holds a buffer. Further downloads go on in the main thread instead of waiting. */
 const JOBS_PER_THREAD = 16;
 
+/** After a thread could not start, for example for lack of descriptors, the next attempt waits this long. */
+export const START_RETRY_MS = 10_000;
+
 /** Leaves out `close`, which rejects the open questions while the thread still runs. */
-type SendThread = Pick<Thread<SendJob, SendAnswer>, "ask" | "isReady" | "hasDied">;
+type SendThread = Pick<Thread<SendJob, SendAnswer>, "ask" | "isReady" | "hasDied" | "failure">;
 
 interface Slot {
   readonly thread: SendThread;
@@ -31,21 +37,43 @@ interface Slot {
 
 export interface Sent {
   readonly sentBytes: number;
-  /** See `SendAnswer`. */
-  readonly nextBytes: SendAnswer;
+  /** See `SendAnswer`. Null if the job has failed. */
+  readonly nextBytes: Uint8Array | null;
 }
 
 const NOTHING_SENT: Sent = { sentBytes: 0, nextBytes: null };
 
-/** Threads that read, verify and send the blocks of local replicas. They start on demand, and are replaced if they die. */
+/** Threads that read, verify and send the blocks of local replicas. They start on demand, and are replaced if they fail. */
 export class SendThreads {
   /** With 0, the main thread sends everything. */
-  maxThreads = 0;
-  private readonly clock = new SystemClock();
+  private maxThreads = 0;
+  private log: Logger | undefined;
+  private readonly clock: Clock;
+  private readonly newThread: () => SendThread;
   private slots: Slot[] = [];
+  private nextStartMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock, newThread: () => SendThread) {
+    this.clock = clock;
+    this.newThread = newThread;
+  }
+
+  /** Allows that many threads, if this Node.js can lend sockets. */
+  allow(maxThreads: number, log: Logger): void {
+    const isWanted = maxThreads > 0 && IS_TESTED_RUNTIME;
+    const isSafe = isWanted && canDelayClosing();
+    this.maxThreads = isSafe ? maxThreads : 0;
+    this.log = log;
+    if (!isWanted || isSafe) return;
+    log.warn(
+      {},
+      `Node.js ${process.versions.node} closes sockets in a way that cask does not know, so the main thread sends all ` +
+        "downloads, which is slower. Please report this. CASK_SEND_THREADS=false ends this warning",
+    );
+  }
 
   canSendTo(socket: Socket): boolean {
-    return this.maxThreads > 0 && IS_TESTED_RUNTIME && descriptorOf(socket) !== null;
+    return this.maxThreads > 0 && descriptorOf(socket) !== null;
   }
 
   /**
@@ -56,13 +84,14 @@ export class SendThreads {
     const slot = this.leastBusy();
     const loan = slot && SocketLoan.tryBegin(socket);
     if (!slot || !loan) return NOTHING_SENT;
-    let nextBytes: SendAnswer = null;
+    let nextBytes: Uint8Array | null = null;
     slot.jobCount++;
     void file
       .borrow((fileFd) => slot.thread.ask({ ...blocksOf(file, range), socket: loan.borrowed, fileFd }))
       .catch((_threadHasExited) => null)
       .then((answer) => {
-        nextBytes = answer;
+        if (answer === "mismatch") this.reportMismatch(file.key);
+        else nextBytes = answer;
         slot.jobCount--;
         loan.onBorrowerDone();
       });
@@ -72,10 +101,30 @@ export class SendThreads {
     return { sentBytes, nextBytes };
   }
 
+  /** The main thread reads the block again. If it then matches, this line is the only sign of faulty hardware. */
+  private reportMismatch(key: Key): void {
+    this.log?.warn(
+      { key },
+      `a send thread read damaged bytes from the replica of ${key}, and did not send them. ` +
+        "If the replica does not go to quarantine now, check this node's memory and disk",
+    );
+  }
+
+  private removeFailedThreads(): void {
+    for (const { thread } of this.slots) {
+      if (!thread.failure) continue;
+      const what = thread.hasDied ? "has ended, and is replaced" : "could not start, and is tried again in 10 s";
+      this.log?.warn({ err: thread.failure }, `a send thread ${what}: ${messageOf(thread.failure)}. Downloads go on`);
+      if (!thread.hasDied) this.nextStartMs = this.clock.nowMs() + START_RETRY_MS;
+    }
+    this.slots = this.slots.filter(({ thread }) => !thread.failure);
+  }
+
   private leastBusy(): Slot | undefined {
-    this.slots = this.slots.filter(({ thread }) => !thread.hasDied);
-    if (this.slots.length < this.maxThreads && this.slots.every(({ jobCount }) => jobCount > 0)) {
-      this.slots.push({ thread: new Thread(programModule("http/transfer/send-thread-entry")), jobCount: 0 });
+    this.removeFailedThreads();
+    const mayStart = this.slots.length < this.maxThreads && this.clock.nowMs() >= this.nextStartMs;
+    if (mayStart && this.slots.every(({ jobCount }) => jobCount > 0)) {
+      this.slots.push({ thread: this.newThread(), jobCount: 0 });
     }
     const usable = this.slots.filter(({ thread, jobCount }) => thread.isReady() && jobCount < JOBS_PER_THREAD);
     return usable.sort((a, b) => a.jobCount - b.jobCount)[0];
@@ -91,4 +140,7 @@ function blocksOf({ key, sizeBytes, fingerprints }: FileExtent["file"], { start,
 }
 
 /** `withParts` gives it threads. */
-export const SEND_THREADS = new SendThreads();
+export const SEND_THREADS = new SendThreads(
+  new SystemClock(),
+  () => new Thread(programModule("http/transfer/send-thread-entry")),
+);

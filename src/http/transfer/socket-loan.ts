@@ -31,6 +31,29 @@ export function descriptorOf(socket: Socket): number | null {
   return fd !== undefined && fd >= 0 ? fd : null;
 }
 
+/**
+ * Checks that this Node.js closes a socket in the private method `_destroy`, and not before. If a release changed that,
+ * nothing would fail, but a thread could write into another client's connection. The check destroys a socket whose handle
+ * only counts how often it is closed. Any surprise counts as a no.
+ */
+export function canDelayClosing(): boolean {
+  let closeCount = 0;
+  let finishDestroy: (() => void) | undefined;
+  try {
+    const socket = new Socket();
+    Object.assign(socket, { _handle: { close: () => closeCount++ } });
+    socket._destroy = (...args) => {
+      finishDestroy = () => Socket.prototype._destroy.apply(socket, args);
+    };
+    socket.destroy();
+    if (closeCount > 0) return false;
+    finishDestroy?.();
+    return closeCount === 1;
+  } catch (_otherInternals) {
+    return false;
+  }
+}
+
 /** The main thread's side of a loan. */
 export class SocketLoan {
   readonly borrowed: BorrowedSocket;

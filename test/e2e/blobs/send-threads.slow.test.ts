@@ -68,6 +68,16 @@ onLinux("downloads at one of two nodes", () => {
     expect((await countsOf(cluster.node(1))).sentBytes).toBe(0);
   });
 
+  test("a node with CASK_SEND_THREADS=false sends on its main thread", async () => {
+    const other = cluster.node(1);
+    await other.stop();
+    other.start({ CASK_MEMORY: "2GiB", CASK_SEND_THREADS: "false" });
+    await cluster.untilComplete();
+    const content = await storeBlob(other.url, distinctBytes(4 * MIB));
+    for (let i = 0; i < 30; i++) await expectDownload(content, 0, 4 * MIB - 1, other);
+    expect((await countsOf(other)).sentBytes).toBe(0);
+  });
+
   test("the other node sends the rest after a corrupt block, and the replica goes to quarantine", async () => {
     const content = await storeBlob(node.url, distinctBytes(20 * MIB));
     const file = await open(fileOf(content), "r+");

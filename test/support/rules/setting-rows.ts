@@ -247,6 +247,13 @@ export const SETTING_ROWS: readonly SettingRow[] = [
     bad: ["0", "-1", "1.5", "all"],
   },
   {
+    name: "CASK_SEND_THREADS",
+    unset: true,
+    good: "false",
+    value: false,
+    bad: ["4"],
+  },
+  {
     name: "CASK_FILES_KEEP",
     unset: 604_800_000,
     good: "60",

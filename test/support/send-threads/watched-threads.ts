@@ -42,7 +42,11 @@ export function watchThreads(node: NodeProcess, faults: ThreadFaults = {}): void
     if (closesLentSockets) {
       const { prototype } = process.getBuiltinModule("net").Socket;
       const { _destroy } = prototype;
-      Object.defineProperty(prototype, "_destroy", { get: () => _destroy, set: () => undefined });
+      // Only accepted sockets lose the guard, or the node would notice at its start and use no threads.
+      function set(value) {
+        if (!this.server) Object.defineProperty(this, "_destroy", { value });
+      }
+      Object.defineProperty(prototype, "_destroy", { get: () => _destroy, set });
     }`;
 }
 
