@@ -16,6 +16,7 @@ export class HashCheck {
   private readonly upload: StagedUpload;
   private readonly hashing = new Set<ViewNode>();
   private readonly comparing = new Set<ViewNode>();
+  private hasPassedHere = false;
 
   constructor(upload: StagedUpload) {
     this.upload = upload;
@@ -33,6 +34,15 @@ export class HashCheck {
     return holders.some((node) => this.comparing.has(node)) && !holders.some((node) => this.hashing.has(node));
   }
 
+  /**
+   * Returns the nodes that may hold a replica whose key nobody has checked. Must be called after the last transfer. A
+   * transfer that has failed counts too, because its response may have been lost. `wasRefused`: a receiver found a mismatch.
+   */
+  uncheckedNodes(holders: readonly ViewNode[], ownNode: ViewNode, wasRefused: boolean): ViewNode[] {
+    if (this.hasPassedHere || holders.some((node) => this.hashing.has(node))) return [];
+    return this.comparing.size > 0 || wasRefused ? [ownNode, ...this.comparing] : [];
+  }
+
   /** Reads the staged bytes back, and rejects unless they match their key. */
   async runHere(clock: Clock): Promise<void> {
     const { key, stage } = this.upload;
@@ -41,7 +51,8 @@ export class HashCheck {
       withTimeout(patient(clock), LOCAL_READ_TIMEOUT_MS, step, late),
     );
     const body = { sizeBytes: stage.sizeBytes, chunks, close: () => undefined, hashed: async () => undefined };
-    if (await verify(body, key)) return;
+    this.hasPassedHere = await verify(body, key);
+    if (this.hasPassedHere) return;
     throw new CaskError(
       "STORAGE_FAILED",
       `the upload no longer matches ${key}: repeat it, and check this node's memory and disk`,

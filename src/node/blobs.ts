@@ -1,6 +1,7 @@
 import { Get } from "../blobs/get.ts";
 import { LateUploads } from "../blobs/late-uploads.ts";
 import { Put } from "../blobs/put.ts";
+import { UncheckedReplicas } from "../blobs/unchecked-replicas.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
 import { UploadJournal } from "../blobs/upload-journal.ts";
 import { SlowPeers } from "../cluster/slow-peers.ts";
@@ -45,8 +46,11 @@ export function buildBlobs(options: BlobsOptions) {
   const lateUploads = new LateUploads(memorySizes().stagedBytes / 2);
   const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
   const journal = new UploadJournal({ view, random: options.random });
+  const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
+  const unchecked = new UncheckedReplicas({ view, vouchServer, log });
   const put = new Put({
     ...replication,
+    onUnchecked: (node, key, sizeBytes) => void unchecked.check(node, key, sizeBytes),
     onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,
     journal,
@@ -57,6 +61,5 @@ export function buildBlobs(options: BlobsOptions) {
     maxUploadBytes,
     clock,
   });
-  const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
   return { cache, get, put, journal, vouchServer, slowPeers, lateUploads };
 }

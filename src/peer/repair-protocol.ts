@@ -60,8 +60,8 @@ export function parseDescriptions(json: Json, expected: number): (ReplicaDescrip
 
 /** `POST /local/vouch/`: `{"nonce","replication","max_replication","ring","keys":[...]}`. */
 export function vouchJson(request: VouchRequest): Json {
-  const { nonce, replication, maxReplication, ring, keys } = request;
-  return { nonce, replication, max_replication: maxReplication, ring, keys };
+  const { nonce, replication, maxReplication, ring, keys, alwaysHash } = request;
+  return { nonce, replication, max_replication: maxReplication, ring, keys, ...(alwaysHash && { always_hash: true }) };
 }
 
 export function parseVouchRequest(json: Json): VouchRequest {
@@ -69,7 +69,9 @@ export function parseVouchRequest(json: Json): VouchRequest {
   if (!isShortText(nonce) || nonce === "" || !isShortText(ring) || !isCount(replication) || !isCount(max_replication)) {
     throw new CaskError("BAD_REQUEST", "vouch: expected nonce, replication, max_replication, ring and keys");
   }
-  return { nonce, ring, replication, maxReplication: max_replication, keys: parseKeys(json, VOUCH_KEYS_MAX_COUNT) };
+  const keys = parseKeys(json, VOUCH_KEYS_MAX_COUNT);
+  const request = { nonce, ring, replication, maxReplication: max_replication, keys };
+  return json["always_hash"] === true ? { ...request, alwaysHash: true } : request;
 }
 
 /**

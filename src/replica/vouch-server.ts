@@ -40,7 +40,9 @@ export class VouchServer {
       const vouches: Vouch[] = [];
       for (const watch of watches) {
         signal?.throwIfAborted();
-        vouches.push(this.refused(request) ?? (await this.vouchFor(watch)));
+        const refusal = this.refused(request);
+        const vouch = refusal && !request.alwaysHash ? refusal : await this.vouchFor(watch);
+        vouches.push(refusal ?? vouch);
       }
       // Checked again, because it must still hold when the answer is sent.
       const refused = this.refused(request);

@@ -1,10 +1,16 @@
 import { randomBytes } from "node:crypto";
 import { replicate } from "../../src/blobs/replicate.ts";
+import { UncheckedReplicas } from "../../src/blobs/unchecked-replicas.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
+import { silentLogger } from "../../src/core/log.ts";
+import { parseVouchRequest, vouchJson } from "../../src/peer/repair-protocol.ts";
+import { TrimMarks } from "../../src/replica/trim-marks.ts";
+import { VouchServer } from "../../src/replica/vouch-server.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { IDLE } from "../support/fakes/unwired.ts";
 import { viewOf } from "../support/fakes/views.ts";
 
@@ -33,16 +39,19 @@ async function upload(key: typeof KEY, second: "works" | "fails" | "hangs", node
   const read = jest.spyOn(stage, "read");
   const clock = new ManualClock();
   const view = viewOf({ peers, replication: 3, writeQuorum: 2 });
+  const unchecked: string[] = [];
   const outcome = replicate(
     { upload: { key, hasFooter: false, stage, fingerprintsDigest: "abc" }, view, clock },
-    IDLE.put,
+    { ...IDLE.put, onUnchecked: ({ uuid }) => void unchecked.push(uuid) },
   ).then(
     ({ success }) => success,
     ({ code }) => code,
   );
   await settle();
   await clock.advance(1_000);
-  return { outcome: await outcome, hashedAt: [...hashedAt, ...read.mock.calls.map(() => "n0")] };
+  await outcome;
+  await settle();
+  return { outcome: await outcome, hashedAt: [...hashedAt, ...read.mock.calls.map(() => "n0")], unchecked };
 }
 
 test.each([
@@ -51,6 +60,36 @@ test.each([
   ["fails", 3, "n0"],
   ["hangs", 3, "n0"],
 ] as const)("if the first receiver %s among %i nodes, only %s checks the key", async (second, nodeCount, checker) => {
-  expect(await upload(KEY, second, nodeCount)).toEqual({ outcome: true, hashedAt: [checker] });
+  expect(await upload(KEY, second, nodeCount)).toEqual({ outcome: true, hashedAt: [checker], unchecked: [] });
   expect((await upload(WRONG_KEY, second, nodeCount)).outcome).toBe("STORAGE_FAILED");
+});
+
+test.each(["works", "fails", "hangs"] as const)(
+  "if the key is wrong and the first receiver %s, the replicas that nobody has hashed are reported",
+  async (second) => {
+    expect((await upload(WRONG_KEY, second)).unchecked).toEqual(["n0", "n2"]);
+  },
+);
+
+test("a node hashes a reported replica, even while it is too new to vouch", async () => {
+  const hashed = jest.fn();
+  async function* chunks() {
+    yield Buffer.from(BYTES);
+  }
+  const openReplica = async () => ({ body: { chunks: chunks(), close: () => undefined, hashed } });
+  const other = new FakePeer("n1");
+  const view = viewOf({ peers: [new FakePeer("n0"), other], replication: 2 });
+  const vouchServer = new VouchServer({
+    view: () => view,
+    replicas: stub({ marks: new TrimMarks(), openReplica }),
+    writes: { isDraining: false, inConflict: false },
+    trimGraceMs: 300_000,
+    clock: new ManualClock(),
+  });
+  other.vouch = (request) => vouchServer.vouch(parseVouchRequest(vouchJson(request)));
+  const unchecked = new UncheckedReplicas({ view: () => view, vouchServer, log: silentLogger() });
+
+  for (const node of view.nodes) await unchecked.check(node, WRONG_KEY, BYTES.length);
+
+  expect(hashed.mock.calls).toEqual([["corrupt"], ["corrupt"]]);
 });

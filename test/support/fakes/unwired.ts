@@ -24,7 +24,7 @@ export const IDLE = {
   localPeer: { deletionOf: () => null },
   sqliteFile: { onDamaged: () => undefined },
   segments: { hasRoomFor: async () => true },
-  put: { onStored: () => undefined, onUnderReplicated: () => undefined },
+  put: { onStored: () => undefined, onUnderReplicated: () => undefined, onUnchecked: () => undefined },
   heartbeat: { onClusterId: () => undefined },
   incoming: { assertSameCluster: async () => undefined },
   feedQuery: { authorize: () => undefined },
