@@ -12,7 +12,7 @@ import { noSuchObject } from "../../objects/lookup.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 import { countUpload } from "../../serving/measure.ts";
-import { casHashIn, checkedCasUpload } from "./cas-hash.ts";
+import { casHashIn, checkedCasUpload, isHashOfEmptyBlob } from "./cas-hash.ts";
 import { sendObjectWith } from "./objects.ts";
 import { neededBlobs } from "./result-check.ts";
 import { artifactHeaders, artifactMetadata, queryArtifacts, turboName } from "./turbo.ts";
@@ -77,8 +77,13 @@ function entryAt(path: string): CacheEntry {
   return hash === undefined ? { name: path } : { name: `cas/${hash}`, hash };
 }
 
-async function getEntry(exchange: ObjectExchange, bucket: string, { name }: CacheEntry): Promise<void> {
+async function getEntry(exchange: ObjectExchange, bucket: string, { name, hash }: CacheEntry): Promise<void> {
   const version = await find(exchange, bucket, name);
+  if (!version && hash !== undefined && isHashOfEmptyBlob(hash)) {
+    // Clients don't upload the empty blob, and action results that name it count as hits.
+    exchange.res.writeHead(200, { "content-type": "application/octet-stream", "content-length": 0 }).end();
+    return;
+  }
   if (!version) throw noSuchObject(bucket);
   const blobs = await blobsFor(exchange, bucket, version);
   if (!blobs) {

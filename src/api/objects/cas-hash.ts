@@ -9,6 +9,8 @@ import { copiesOf } from "../../replica/opened.ts";
 /** The functions of Bazel's `--digest_function`, by the number of hexadecimal digits. */
 const FUNCTIONS: Readonly<Record<number, string>> = { 40: "sha1", 64: "sha256", 96: "sha384", 128: "sha512" };
 
+const BLAKE3_OF_EMPTY_BLOB = "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262";
+
 /** Hashing this many bytes blocks the event loop for half a millisecond. */
 const BLAKE3_STEP_BYTES = 65_536;
 
@@ -16,6 +18,12 @@ const BLAKE3_STEP_BYTES = 65_536;
 export function casHashIn(path: string): string | undefined {
   const [, hash] = /(?:^|\/)cas\/([0-9a-f]+)$/.exec(path) ?? [];
   return hash !== undefined && FUNCTIONS[hash.length] !== undefined ? hash : undefined;
+}
+
+/** Whether a result of `casHashIn` is the hash of zero bytes. */
+export function isHashOfEmptyBlob(hash: string): boolean {
+  if (hash === createHash(FUNCTIONS[hash.length] as string).digest("hex")) return true;
+  return hash === BLAKE3_OF_EMPTY_BLOB;
 }
 
 /**

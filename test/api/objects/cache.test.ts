@@ -63,6 +63,15 @@ it.each([
   expect((await read(`cas/${hash}`, "dev")) === body).toBe(true);
 });
 
+it.each(["sha1", "sha256", "sha384", "sha512", "blake3"])(
+  "has the empty blob of %s without an upload",
+  async (digest) => {
+    const hash = digest === "blake3" ? Buffer.from(blake3(Buffer.alloc(0))).toString("hex") : sha(digest, "");
+    expect(await read(`cas/${hash}`, "dev")).toBe("");
+    expect((await send("HEAD", `instance/cas/${hash}`, "dev")).status).toBe(200);
+  },
+);
+
 it("returns what Turborepo stored with an artifact, and says which ones exist", async () => {
   const sent = {
     "x-artifact-tag": "t",
