@@ -67,6 +67,8 @@ export const MEMBERS_MAX_COUNT = 1_000;
 /** Minimum and maximum wait of a failing worker. */
 export const WORKER_BACKOFF_MIN_MS = 100;
 export const WORKER_BACKOFF_MAX_MS = 60_000;
+/** S3 refuses a signed request if the clocks of client and node differ by more. */
+export const SIGNATURE_SKEW_MAX_MS = 15 * 60_000;
 /** Time for active requests after SIGTERM. */
 export const STOP_TIMEOUT_MS = 10_000;
 /** After so many failed uploads in a row, a node is not ready for this time after the last. */

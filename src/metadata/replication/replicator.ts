@@ -1,6 +1,7 @@
 import type { ClusterView, ViewNode } from "../../cluster/cluster-view.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
+import { SIGNATURE_SKEW_MAX_MS } from "../../core/limits.ts";
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
 import { type Capability, lacks } from "../../peer/capabilities.ts";
@@ -500,6 +501,7 @@ export class Replicator {
     const { progress } = this.sync;
     const { metastore, view, clock } = this.options;
     const slow = view().nodes.filter(({ uuid, live }) => live && this.exchange.speeds.isSlow(uuid));
+    const skewMs = metastore.clock.ownSkewMs;
     return {
       complete: members.isComplete,
       ...(progress !== null && { catching_up: progress }),
@@ -508,6 +510,7 @@ export class Replicator {
       quorum: members.quorum,
       least_quorum: members.leastQuorum,
       clock_wrong: metastore.clock.isOwnWrong,
+      ...(skewMs > SIGNATURE_SKEW_MAX_MS && { clock_skew_seconds: Math.round(skewMs / 1_000) }),
       cut_off: freshness.isCutOff,
       stale_reads: reads.stale.count,
       serves_stale: clock.nowMs() < reads.stale.lastMs + STALE_SHOWN_MS,

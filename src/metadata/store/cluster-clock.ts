@@ -172,6 +172,16 @@ export class ClusterClock {
     this.ownOffsetMs = offsetMs;
   }
 
+  /**
+   * How far the clock of this node is from the time of the majority. If the clocks that are known can't outvote each other,
+   * as on two machines, it is the distance to the farther one.
+   */
+  get ownSkewMs(): number {
+    const boundsMs = [this.certainMs(), this.newMs()];
+    const ownMs = this.own.wallMs();
+    return Math.max(...boundsMs.map((ms) => Math.abs((ms ?? ownMs) - ownMs)));
+  }
+
   /** True if the clock of this node differs from most others. */
   get isOwnWrong(): boolean {
     const earlier = this.certainMs() ?? 0;

@@ -1,5 +1,6 @@
 import { hash, timingSafeEqual } from "node:crypto";
 import type { Access } from "../../access/access.ts";
+import { SIGNATURE_SKEW_MAX_MS } from "../../core/limits.ts";
 import { isoDate, parseDate } from "../../http/transfer/dates.ts";
 import { STORAGE_CLASS } from "../attributes/storage-class.ts";
 import { hashIn } from "../content/body.ts";
@@ -13,7 +14,6 @@ import { malformedUrl, type Signed, signedInHeader, signedInUrl } from "./creden
 import { signUrlV2, signV2 } from "./signature-v2.ts";
 import { SigningKeys } from "./signing-key.ts";
 
-const CLOCK_DIFFERENCE_MAX_MS = 15 * 60_000;
 const PRESIGNED_MAX_SECONDS = 604_800;
 /** Proxies and SDKs add these headers after a request is signed. They change no data and no permission. */
 const MAY_BE_UNSIGNED = namesOf([...HINTS, STORAGE_CLASS, "x-amz-cf-id", "x-amz-te", "x-amz-user-agent"]);
@@ -157,17 +157,17 @@ function checkTime(
   nowMs: number,
 ): void {
   if (expiresSeconds === null) {
-    if (Math.abs(nowMs - signedMs) <= CLOCK_DIFFERENCE_MAX_MS) return;
+    if (Math.abs(nowMs - signedMs) <= SIGNATURE_SKEW_MAX_MS) return;
     throw new S3Error(403, "RequestTimeTooSkewed", "the clocks of client and node differ by more than 15 minutes", {
       RequestTime: date,
       ServerTime: isoDate(nowMs),
-      MaxAllowedSkewMilliseconds: `${CLOCK_DIFFERENCE_MAX_MS}`,
+      MaxAllowedSkewMilliseconds: `${SIGNATURE_SKEW_MAX_MS}`,
     });
   }
   if (!(expiresSeconds > 0 && expiresSeconds <= PRESIGNED_MAX_SECONDS)) {
     throw malformedUrl(`X-Amz-Expires must be from 1 to ${PRESIGNED_MAX_SECONDS} seconds`);
   }
-  if (nowMs < signedMs - CLOCK_DIFFERENCE_MAX_MS)
+  if (nowMs < signedMs - SIGNATURE_SKEW_MAX_MS)
     throw denied("Request is not valid yet", { ServerTime: isoDate(nowMs) });
   if (nowMs > signedMs + 1_000 * expiresSeconds) throw expired(signedMs + 1_000 * expiresSeconds, nowMs);
 }

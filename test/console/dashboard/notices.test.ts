@@ -286,6 +286,18 @@ describe("notices", () => {
     ["unavailable files", { files_without_bytes: { lost: 0, unavailable: 1 } }, "bad", /^Unavailable .* of 1 object/],
     ["another cluster", { refused: ["http://x belongs to another cluster"] }, "bad", /^http:..x belongs to another/],
     ["a birth in the future", { names: { ...NAMES, begins_in_future: true } }, "warn", /begins in the future/],
+    [
+      "a clock that is hours off",
+      { names: { ...NAMES, clock_wrong: true, clock_skew_seconds: 7_200 } },
+      "bad",
+      /by 2 h.*refuses signed S3 requests/,
+    ],
+    [
+      "clocks that are hours apart, without a majority",
+      { names: { ...NAMES, clock_skew_seconds: 7_200 } },
+      "bad",
+      /too few respond to tell which is wrong/,
+    ],
     ["a wrong clock", { names: { ...NAMES, clock_wrong: true } }, "warn", /^The clock of this node differs/],
     ["too few nodes", { names: { ...NAMES, cut_off: true } }, "warn", /can't confirm that its metadata is current/],
     ["stale answers", { names: { ...NAMES, serves_stale: true } }, "warn", /objects that may be out of date/],

@@ -25,6 +25,15 @@ it.each([
   expect(clock.isOwnWrong).toBe(expected === HOUR_MS);
 });
 
+it.each([
+  ["none if one of two others is wrong", [HOUR_MS, 0], 0],
+  ["its own error if it is outvoted", [-HOUR_MS, -HOUR_MS], HOUR_MS],
+  ["the difference if nobody can outvote", [HOUR_MS], HOUR_MS],
+  ["none if it is alone", [], 0],
+])("reports as its skew %s", (_, others, expected) => {
+  expect(clockAmong(others).clock.ownSkewMs).toBe(expected);
+});
+
 it("takes the later one of two for new objects", () => {
   const { own, clock } = clockAmong([HOUR_MS]);
   expect(clock.newMs()).toBe(own.nowMs() + HOUR_MS);

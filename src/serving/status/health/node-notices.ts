@@ -15,6 +15,7 @@ export function ownNotices(status: Status): Notice[] {
   return [
     ...aboutNode(status),
     ...aboutReloads(status),
+    ...aboutClock(status),
     ...aboutHistory(status),
     ...encryptionNotices(status.members.length > 0, status.names.encryption_keys),
     ...aboutMetadata(status),
@@ -94,13 +95,27 @@ function aboutReloads({ node }: Status): Notice[] {
   });
 }
 
+/**
+ * A wrong clock does not affect readiness. Where no majority outvotes it, the nodes with the right time see the same
+ * difference, and a load balancer would drop them too.
+ */
+function aboutClock({ names }: Status): Notice[] {
+  if (names.clock_skew_seconds === undefined) {
+    const summary = "The clock of this node differs from most others by more than a minute.";
+    return names.clock_wrong ? [notice("warn", "clock_skew", summary, "Correct it.")] : [];
+  }
+  const skew = formatSeconds(names.clock_skew_seconds);
+  if (names.clock_wrong) {
+    const summary = `The clock of this node differs from most others by ${skew}, so it refuses signed S3 requests.`;
+    return [{ ...notice("bad", "clock_skew", summary, "Correct it."), subject: "own" }];
+  }
+  const summary = `The clocks of the nodes differ by ${skew}, and too few respond to tell which is wrong.`;
+  const remedy = "The node with the wrong clock refuses signed S3 requests. Check the time on each machine.";
+  return [notice("bad", "clock_skew", summary, remedy)];
+}
+
 function aboutHistory({ names }: Status): Notice[] {
   const notices: Notice[] = [];
-  if (names.clock_wrong) {
-    const summary = "The clock of this node differs from most others by more than a minute.";
-    const remedy = "Correct it.";
-    notices.push(notice("warn", "clock_skew", summary, remedy));
-  }
   const keptSeconds = names.history_shortened_to_seconds;
   if (keptSeconds !== undefined) {
     const summary = "The disk was nearly full, so old history was deleted.";
