@@ -4,6 +4,7 @@ import { type OpenOptions, openStoredTarget } from "../backup/open-target.ts";
 import { readTextFile } from "../config/text-file.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
+import { encodingWarning } from "../core/text.ts";
 import type { Terminal } from "./terminal.ts";
 
 interface PasswordCommandOptions extends OpenOptions {
@@ -23,6 +24,8 @@ export async function runChangePassword(
     );
   }
   const next = readNewPassword(options.newPasswordFile);
+  const warning = encodingWarning("the new password", next);
+  if (warning) terminal.note(warning);
   const target = openStoredTarget(of, options);
   await changePassword(target, { current, next }, new SystemRandom());
   await terminal.result(

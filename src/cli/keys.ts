@@ -1,9 +1,10 @@
 import { readFile } from "node:fs/promises";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 import { type Command, Option } from "commander";
 import type { Cask } from "../client/cask-on-node.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { GRANTED_RIGHTS } from "../core/grants.ts";
+import { decodeDocument, decodeLeniently, encodingWarning } from "../core/text.ts";
 import {
   type AddedKey,
   type KeyDecision,
@@ -72,8 +73,8 @@ function addPolicyCommands(key: Command, admin: () => Cask, terminal: () => Term
   const all = () => admin().requests.json<PolicyList>(pathTo("policies"));
   policy
     .command("put <name> <file>")
-    .description("add or replace a policy, read from a file, or from standard input with -")
-    .action(async (name, file) => send("policies", { name, policy: await textIn(file) }));
+    .description("add or replace a policy from a file, or from standard input with -")
+    .action(async (name, file) => send("policies", { name, policy: await documentIn(file) }));
   policy
     .command("list")
     .description("list the names of all policies")
@@ -106,7 +107,7 @@ async function add(cask: Cask, terminal: Terminal, name: string, places: string[
   const { secretFrom, ...others } = options;
   if (others.for === "") throw new CaskError("BAD_REQUEST", "--for: expected a time, such as 12h or 90d");
   const buckets = places.some((place) => place.includes("/")) ? places : places.join(); // older nodes take no list
-  const secret = secretFrom === undefined ? undefined : await textIn(secretFrom);
+  const secret = secretFrom === undefined ? undefined : await secretIn(secretFrom, terminal);
   const added = await post<AddedKey>(cask, pathTo("keys"), { name, buckets, ...others, key_secret: secret });
   const { secret: _known, examples: _withSecret, ...withoutSecret } = added;
   if (secret === undefined) await showSecret(terminal, added);
@@ -121,12 +122,22 @@ async function showSecret(terminal: Terminal, added: AddedKey): Promise<void> {
   await terminal.result(added, [first, ...examples].join("\n\n"));
 }
 
-async function textIn(path: string): Promise<string> {
-  const read = path === "-" ? text(process.stdin) : readFile(path, "utf8");
-  const content = await read.catch((error: unknown) => {
+async function documentIn(path: string): Promise<string> {
+  return decodeDocument(await bytesIn(path), path === "-" ? "the standard input" : path).trim();
+}
+
+async function secretIn(path: string, terminal: Terminal): Promise<string> {
+  const secret = decodeLeniently(await bytesIn(path)).trim();
+  const warning = encodingWarning("the secret", secret);
+  if (warning) terminal.note(warning);
+  return secret;
+}
+
+function bytesIn(path: string): Promise<Buffer> {
+  const read = path === "-" ? buffer(process.stdin) : readFile(path);
+  return read.catch((error: unknown) => {
     throw new CaskError("BAD_REQUEST", `cannot read ${path}: ${messageOf(error)}`, error);
   });
-  return content.trim();
 }
 
 async function list(cask: Cask, terminal: Terminal): Promise<void> {

@@ -5,6 +5,7 @@ import { SERVER_FLAGS } from "../config/minio/command-line.ts";
 import { backupPasswordIn, readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
+import { encodingWarning } from "../core/text.ts";
 import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { completion } from "./completion.ts";
@@ -255,8 +256,11 @@ function backupCommands() {
   return import("./backup.ts");
 }
 
-function targetAccessIn(env: Environment) {
-  return { region: regionIn(env), password: backupPasswordIn(env) };
+function targetAccessIn(env: Environment, terminal: Terminal) {
+  const password = backupPasswordIn(env);
+  const warning = encodingWarning("CASK_BACKUP_PASSWORD", password);
+  if (warning) terminal.note(warning);
+  return { region: regionIn(env), password };
 }
 
 function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Environment): void {
@@ -271,7 +275,7 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .action(async (target, options) =>
       (await backupCommands()).runBackup(admin(), terminal(), target, {
         ...options,
-        ...targetAccessIn(env),
+        ...targetAccessIn(env, terminal()),
         defaultEndpoint: env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"],
       }),
     );
@@ -279,7 +283,7 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
   // read --endpoint and --rate from their parent, and must refuse its other options themselves.
   const sharedWith = (command: string) => {
     const { keep, every, acceptLoss, ...shared } = backup.opts();
-    if (!(keep ?? every ?? acceptLoss)) return { ...shared, ...targetAccessIn(env) };
+    if (!(keep ?? every ?? acceptLoss)) return { ...shared, ...targetAccessIn(env, terminal()) };
     throw new CaskError("BAD_REQUEST", `--keep, --every and --accept-loss are not for \`cask backup ${command}\``);
   };
   backup
@@ -334,7 +338,7 @@ function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Env
     .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
     .action(async (from, place, given) => {
       const { runExport, runRestore } = await backupCommands();
-      const options = { ...given, ...targetAccessIn(env) };
+      const options = { ...given, ...targetAccessIn(env, terminal()) };
       if (options.to !== undefined) await runExport(env, terminal(), { from, place }, options);
       else await runRestore(admin(), terminal(), { from, place }, options);
     });

@@ -1,10 +1,11 @@
 import { X509Certificate } from "node:crypto";
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import path from "node:path";
+import { readTextFile } from "./text-file.ts";
 
 /** Reads CASK_SSL_CA: a PEM file, or a folder of them. Throws if it has no certificate, which TLS would not report. */
 export function authoritiesIn(place: string): string[] {
-  const texts = statSync(place).isDirectory() ? certificatesInFolder(place) : [readFileSync(place, "utf8")];
+  const texts = statSync(place).isDirectory() ? certificatesInFolder(place) : [readTextFile(place)];
   new X509Certificate(texts.join("\n"));
   return texts;
 }
@@ -14,6 +15,6 @@ export function certificatesInFolder(folder: string): string[] {
   return readdirSync(folder)
     .map((name) => path.join(folder, name))
     .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile())
-    .map((file) => readFileSync(file, "utf8"))
+    .map((file) => readTextFile(file))
     .filter((text) => text.includes("-----BEGIN CERTIFICATE-----"));
 }

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { parseEnv } from "node:util";
 import { CaskError, messageOf } from "../core/errors.ts";
-import { textOf } from "./text-file.ts";
+import { decodeLeniently } from "../core/text.ts";
 
 type Variables = Record<string, string>;
 
@@ -57,7 +57,7 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
   const quotedLines: number[] = [];
   const numbers = new Map<string, number>();
   const seen = namesForSystemd(bytes);
-  for (const { number, name, value, problem } of entriesIn(textOf(bytes).split("\n"))) {
+  for (const { number, name, value, problem } of entriesIn(decodeLeniently(bytes).split("\n"))) {
     if (problem !== undefined) {
       problems.push(`  line ${number}: ${problem}`);
       continue;

@@ -1,13 +1,14 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { isIPv4, isIPv6 } from "node:net";
 import { SystemClock } from "../core/async/clock.ts";
 import { messageOf } from "../core/errors.ts";
 import { GOSSIP_METADATA_BYTES } from "../core/limits.ts";
+import { encodingWarning } from "../core/text.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { nearestName } from "./nearest-name.ts";
 import { VARIABLES } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
+import { readTextFile } from "./text-file.ts";
 import type { Setting } from "./validators.ts";
 
 /** Gossip metadata besides UUID, base URL, zone, and secret. */
@@ -93,7 +94,7 @@ export function readCertificate({
   CASK_SSL_KEY: key,
 }: Pick<Partial<Values>, "CASK_SSL_CERT" | "CASK_SSL_KEY">) {
   if (cert === undefined || key === undefined) return undefined;
-  const pair = { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8") };
+  const pair = { cert: readTextFile(cert), key: readTextFile(key) };
   process.getBuiltinModule("node:tls").createSecureContext(pair); // an import would read all root certificates
   // OpenSSL compares the two only if they use the same algorithm.
   if (!new X509Certificate(pair.cert).checkPrivateKey(createPrivateKey(pair.key)))
@@ -106,6 +107,8 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
   const { CASK_BACKEND: backend, CASK_BASE_URL: url, CASK_SSL_CERT: certFile } = values;
   const given = Object.keys(env).filter((name) => name.startsWith("CASK_") && env[name]?.trim());
   for (const name of given) {
+    const misread = encodingWarning(name, env[name]);
+    if (misread) yield misread;
     const isForS3 = name.startsWith("CASK_S3_") && !name.startsWith("CASK_S3_API_");
     if (!Object.hasOwn(SETTINGS, name)) {
       if (!CLIENT_VARIABLES.includes(name)) yield unknownName(name);
@@ -130,7 +133,7 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
   if (isIPv4(host) && isIPv6(advertise?.host ?? "")) {
     yield `CASK_GOSSIP_ADVERTISE is an IPv6 address, but this node listens only on IPv4: set CASK_HOST=:: for both`;
   }
-  const { validTo, validToDate } = certFile ? new X509Certificate(readFileSync(certFile)) : {};
+  const { validTo, validToDate } = certFile ? new X509Certificate(readTextFile(certFile)) : {};
   if (validToDate && validToDate.getTime() < new SystemClock().wallMs()) {
     yield `CASK_SSL_CERT: ${certFile} has expired (${validTo}): other nodes will refuse connections`;
   }

@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import type { Config } from "../config/config.ts";
+import { readTextFile } from "../config/text-file.ts";
 import type { Logger } from "../core/log.ts";
 import { localHost } from "./planner.ts";
 
@@ -37,7 +37,7 @@ function hostFor({ CASK_SSL_CERT: file, CASK_BASE_URL: baseUrl }: Config, bound:
 
 function certificateIn(file: string): X509Certificate | null {
   try {
-    return new X509Certificate(readFileSync(file));
+    return new X509Certificate(readTextFile(file));
   } catch (_beingReplaced) {
     return null;
   }

@@ -9,6 +9,7 @@ import { CaskError } from "../core/errors.ts";
 import { assertRoomFor } from "../core/memory/container.ts";
 import { programModule } from "../core/program-files.ts";
 import type { Random } from "../core/random.ts";
+import { decodeDocument } from "../core/text.ts";
 import { Thread } from "../core/threads/thread.ts";
 
 const SALT_BYTES = 32;
@@ -42,11 +43,13 @@ export async function openEnvelope(envelope: Buffer, password: string): Promise<
     new CaskError("BAD_REQUEST", "the body is not encrypted with the secret of the key", cause);
   if (envelope.length < HEAD_BYTES + TAG_BYTES || (envelope[SALT_BYTES] as number) > PBKDF_AES) throw wrong();
   const stream = await streamOf(envelope, password);
+  let message: Buffer;
   try {
-    return openFragments(envelope.subarray(HEAD_BYTES), stream).toString();
+    message = openFragments(envelope.subarray(HEAD_BYTES), stream);
   } catch (error) {
     throw wrong(error);
   }
+  return decodeDocument(message, "the document");
 }
 
 interface Stream {

@@ -30,6 +30,7 @@ function setUp({ count = 3, writeQuorum = 2 } = {}) {
     slowPeers: new SlowPeers(clock),
     lateUploads: new LateUploads(BACKLOG_BYTES),
     inTransit: new InTransit(),
+    onUnchecked: jest.fn(),
     onUnderReplicated: jest.fn(),
   };
   let uploadCount = 0;

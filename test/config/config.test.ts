@@ -9,7 +9,7 @@ import { ALL_NODES } from "../../src/peer/protocol.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { SETTING_ROWS } from "../support/rules/setting-rows.ts";
 import { PROJECT_ROOT } from "../support/rules/source-files.ts";
-import { selfSignedFiles } from "../support/self-signed.ts";
+import { selfSigned, selfSignedFiles } from "../support/self-signed.ts";
 
 type Environment = Record<string, string>;
 const SECRET = "a-good-secret";
@@ -463,4 +463,21 @@ test("exits with code 2, prints all errors on standard error, and opens nothing"
   ]);
   expect(status).toBe(2);
   expect(readdirSync(folder)).toEqual([]);
+});
+
+test("a password file in Windows-1252 keeps its value, and gets a warning", async () => {
+  const file = path.join(await folders.make(), "password");
+  writeFileSync(file, "grüne Wiese im Mai\n", "latin1");
+  const { config, warnings } = loadConfig({ CASK_BACKUP_PASSWORD_FILE: file });
+  expect(config.CASK_BACKUP_PASSWORD).toBe("gr\ufffdne Wiese im Mai");
+  expect(warnings).toContainEqual(expect.stringMatching(/^CASK_BACKUP_PASSWORD .*save it as UTF-8/));
+});
+
+test("reads a certificate and its key in UTF-16", async () => {
+  const folder = await folders.make();
+  const { cert, key } = selfSigned();
+  const files = { CASK_SSL_CERT: path.join(folder, "cert.pem"), CASK_SSL_KEY: path.join(folder, "key.pem") };
+  writeFileSync(files.CASK_SSL_CERT, `\ufeff${cert}`, "utf16le");
+  writeFileSync(files.CASK_SSL_KEY, `\ufeff${key}`, "utf16le");
+  expect(readCertificate(files)).toEqual({ cert, key });
 });

@@ -1,5 +1,6 @@
 import { checkUploader, completeAs, onlyAdds } from "../../access/add-only.ts";
 import { CaskError } from "../../core/errors.ts";
+import { decodeDocument } from "../../core/text.ts";
 import { expectedBy } from "../../http/transfer/preconditions.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
@@ -69,7 +70,7 @@ function assertSameObject(found: MetadataRow, { bucket, name }: UploadReference)
 }
 
 function partsIn(body: Buffer): ChosenPart[] {
-  const { parts, ...others } = parseJsonObject(body.toString("utf8"));
+  const { parts, ...others } = parseJsonObject(decodeDocument(body));
   assertKnown("field", Object.keys(others), []);
   const isList = Array.isArray(parts) && parts.length > 0 && parts.length <= PARTS_MAX_COUNT;
   if (isList && parts.every((part) => typeof part === "string"))

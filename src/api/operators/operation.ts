@@ -1,4 +1,5 @@
 import type { Request, Response } from "express";
+import { parseForm } from "../../core/text.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { wantsPage } from "../../http/transfer/responses.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
@@ -23,7 +24,7 @@ export async function operation(
 export async function fields(context: OperatorContext, req: Request): Promise<Record<string, unknown>> {
   const body = await readBody(req, context);
   if (/^application\/x-www-form-urlencoded/i.test(req.headers["content-type"] ?? "")) {
-    return body.trimStart().startsWith("{") ? parseJsonObject(body) : Object.fromEntries(new URLSearchParams(body));
+    return body.trimStart().startsWith("{") ? parseJsonObject(body) : Object.fromEntries(parseForm(body));
   }
   return body === "" ? {} : parseJsonObject(body);
 }

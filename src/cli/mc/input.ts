@@ -1,14 +1,15 @@
 import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
-import { textOf } from "../../config/text-file.ts";
 import { parseDuration } from "../../core/quantities.ts";
+import { decodeDocument } from "../../core/text.ts";
 import type { Call } from "./call.ts";
 
 /** /dev/stdin can't be opened if it is a socket or another user's pipe. */
 export async function readText(call: Call, file: string): Promise<string> {
   const isStandardInput = file === "-" || file === "/dev/stdin";
-  return textOf(await (isStandardInput ? buffer(call.io.stdin()) : readFile(file)));
+  if (isStandardInput) return decodeDocument(await buffer(call.io.stdin()), "the standard input");
+  return decodeDocument(await readFile(file), file);
 }
 
 /** Reads what is missing of an access key and its secret from the standard input, one on each line. */

@@ -4,6 +4,7 @@ import { SETTINGS_ACTIONS, type SettingsTopic, topicNamed } from "../../access/s
 import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, ignoring, messageOf } from "../../core/errors.ts";
+import { parseForm } from "../../core/text.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
@@ -28,7 +29,7 @@ const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
 /** `POST /files/`. A bucket that exists is only opened. */
 export async function createBucket({ context, req, res }: ObjectExchange): Promise<void> {
   context.access.check(req, { action: "s3:CreateBucket", bucket: null }); // `/files//` has the route of an object
-  const fields = new URLSearchParams(await readBody(req, context));
+  const fields = parseForm(await readBody(req, context));
   assertKnown("field", fields.keys(), ["bucket"]);
   const bucket = fields.get("bucket") ?? "";
   try {
@@ -110,7 +111,7 @@ export async function saveSettings(exchange: ObjectExchange, bucket: string, nam
     throw new CaskError("NOT_FOUND", `the bucket ${bucket} does not exist`);
   const path = `${pathTo("bucket", bucket)}?settings`;
   const section = topic === "delete-policy" ? "policy" : topic;
-  const fields = new URLSearchParams(await readBody(req, context));
+  const fields = parseForm(await readBody(req, context));
   const isConfirmed = fields.has("confirmed", "yes");
   const isAsking = fields.has("confirmed", "no");
   fields.delete("confirmed");

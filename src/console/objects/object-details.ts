@@ -7,6 +7,7 @@ import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, ignoring, messageOf } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
+import { parseForm } from "../../core/text.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
@@ -63,7 +64,7 @@ export async function answerDetails(exchange: ObjectExchange, bucket: string, qu
   assertKnown("parameter", query.keys(), ["details", "done"]);
   if (req.method !== "POST")
     return show(exchange, location, { done: OBJECT_ACTIONS.find((each) => each === query.get("done")) });
-  const fields = new URLSearchParams(await readBody(req, context));
+  const fields = parseForm(await readBody(req, context));
   assertKnown("field", fields.keys(), [
     "action",
     "bucket",

@@ -7,6 +7,7 @@ import { memorySizes } from "../../core/memory/budget.ts";
 import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import { MemoryLimit } from "../../core/memory/memory-limit.ts";
+import { decodeDocument } from "../../core/text.ts";
 
 export interface ReadTiming {
   /** A client that sends nothing for this time is disconnected. */
@@ -18,9 +19,9 @@ export function stalled(): CaskError {
   return new CaskError("STALLED", "no data arrived for too long, so the request was canceled and nothing was stored");
 }
 
-/** Reads a small text body. Rejects as `readBytes` does. */
+/** Reads a small text body. Rejects as `readBytes` and `decodeDocument` do. */
 export async function readBody(req: IncomingMessage, timing: ReadTiming): Promise<string> {
-  return (await readBytes(req, SMALL_BODY_MAX_BYTES, timing)).toString("utf8");
+  return decodeDocument(await readBytes(req, SMALL_BODY_MAX_BYTES, timing));
 }
 
 /** Returns the declared body size, or undefined if the body has chunked encoding. */

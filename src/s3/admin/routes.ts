@@ -3,6 +3,7 @@ import type { ServerResponse } from "node:http";
 import { administersAll } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import { decodeDocument } from "../../core/text.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { closeAfter, sendJson } from "../../http/transfer/responses.ts";
 import { NoSuchAccessKey } from "../../iam/stored-keys.ts";
@@ -83,8 +84,7 @@ async function carryOut(context: S3Context, request: S3Request): Promise<string 
   const bytes = await readBytes(http, SMALL_BODY_MAX_BYTES, context);
   if (bytes.length > 0 && request.headers[CONTENT_HASH] !== hash("sha256", bytes))
     throw new S3Error(400, "XAmzContentSHA256Mismatch");
-  const body =
-    command.isEncrypted && bytes.length > 0 ? await openEnvelope(bytes, key.secret) : new TextDecoder().decode(bytes);
+  const body = command.isEncrypted && bytes.length > 0 ? await openEnvelope(bytes, key.secret) : decodeDocument(bytes);
   const given = (wanted: string) =>
     request.parameters.flatMap(([each, value]) => (each === wanted ? value : [])).join();
   const result = await command.run(context, given, body, key);

@@ -6,6 +6,7 @@ import type { Identity } from "../../access/web-identity.ts";
 import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
 import { CaskError, type ErrorCode } from "../../core/errors.ts";
 import { KIB } from "../../core/limits.ts";
+import { decodeDocument, parseForm } from "../../core/text.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { S3Context } from "../../serving/context.ts";
@@ -60,7 +61,7 @@ export async function answerSts(context: S3Context, request: S3Request, response
 
 function fieldsOf({ parameters }: S3Request, body: Buffer): Map<string, string> {
   const fields = new Map<string, string>();
-  for (const [name, value] of [...parameters, ...new URLSearchParams(body.toString())]) {
+  for (const [name, value] of [...parameters, ...parseForm(decodeDocument(body))]) {
     if (UNSUPPORTED.test(name) && value !== "") throw invalid(`cask does not support ${name.slice(0, 100)}`);
     if ((fields.get(name) ?? value) !== value) throw invalid(`${name.slice(0, 100)} has two values`);
     fields.set(name, value);

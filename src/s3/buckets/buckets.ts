@@ -2,7 +2,8 @@ import { createHash } from "node:crypto";
 import { OWNERSHIPS } from "../../buckets/setting-values.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { Pacer } from "../../core/async/steps.ts";
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { decodeDocument } from "../../core/text.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
@@ -156,7 +157,7 @@ export async function bodyXml(
   usualRoot: string,
   { isOfObject = false, item = "" }: { readonly isOfObject?: boolean; readonly item?: string } = {},
 ) {
-  const text = await bodyText(exchange, XML_MAX_BYTES, isOfObject);
+  const text = await bodyText(exchange, XML_MAX_BYTES, "MalformedXML", isOfObject);
   const root = acceptedRoot(text, usualRoot);
   return item === "" ? parseXml(text, root) : parseXmlList(text, root, item);
 }
@@ -168,6 +169,7 @@ export async function bodyXml(
 export async function bodyText(
   { context, request }: S3Exchange,
   maxBytes: number,
+  malformedCode: "MalformedXML" | "MalformedPolicy",
   isOfObject = false,
 ): Promise<string> {
   const bytes = await readBytes(request.http, maxBytes, context);
@@ -184,5 +186,9 @@ export async function bodyText(
     throw new S3Error(400, "XAmzContentSHA256Mismatch");
   }
   if (!isOfObject) await checkChecksum(request.headers, bytes);
-  return new TextDecoder().decode(bytes); // without a byte order mark
+  try {
+    return decodeDocument(bytes, "the document");
+  } catch (error) {
+    throw new S3Error(400, malformedCode, messageOf(error));
+  }
 }

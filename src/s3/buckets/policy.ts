@@ -9,7 +9,7 @@ import { bodyText, changeSettings, currentSettings, mustExist } from "./buckets.
 export const putPolicy: Answer = async (exchange) => {
   const former = await currentSettings(exchange);
   const { context, request } = exchange;
-  const text = await bodyText(exchange, POLICY_MAX_BYTES);
+  const text = await bodyText(exchange, POLICY_MAX_BYTES, "MalformedPolicy");
   await setPolicy(exchange, policyChange(context, request.bucket, former, text));
   sendEmpty(exchange, 204);
 };

@@ -126,7 +126,9 @@ export function lifecycleRuleIn(rule: Elements, index: number): LifecycleRule {
   checkElements(rule, ["ID", "Status", "Prefix", "Filter", ...ACTIONS]);
   const id = textIn(rule["ID"]) || hash("sha1", index + JSON.stringify(rule)).slice(0, 20);
   if (id.length > ID_MAX_CHARS) throw invalidArgument(`ID length should not exceed allowed limit of ${ID_MAX_CHARS}`);
-  if (rule["Status"] !== "Enabled" && rule["Status"] !== "Disabled") throw malformed();
+  if (rule["Status"] !== "Enabled" && rule["Status"] !== "Disabled") {
+    throw new S3Error(400, "MalformedXML", 'the Status of a rule must be "Enabled" or "Disabled"');
+  }
   if (ACTIONS.every((name) => rule[name] === undefined)) {
     throw new S3Error(400, "InvalidRequest", "At least one action needs to be specified in a rule");
   }
