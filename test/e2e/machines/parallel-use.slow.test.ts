@@ -5,6 +5,9 @@ import { whyNoMachines } from "../../support/machines/machine.ts";
 const reason = whyNoMachines();
 if (reason) console.log(`parallel use: skipped, ${reason}`);
 
+/** These wait for real timeouts, which would add a minute to each round. */
+const LEFT_TO_NIGHTLY = "poll-after-download,rolling-restart";
+
 /** The clients are much faster outside Jest, so that more of their requests overlap. Resolves with the report of a failure. */
 function runCampaign(args: string[]): Promise<string | null> {
   return new Promise((resolve) => {
@@ -23,7 +26,8 @@ function runCampaign(args: string[]): Promise<string | null> {
 )(
   "a round of parallel use on $topology causes no violation",
   async ({ topology, seed }) => {
-    expect(await runCampaign(["--topology", topology, "--seed", seed, "--round", "600"])).toBeNull();
+    const args = ["--topology", topology, "--seed", seed, "--round", "600", "--without", LEFT_TO_NIGHTLY];
+    expect(await runCampaign(args)).toBeNull();
   },
   600_000,
 );

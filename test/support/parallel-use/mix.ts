@@ -42,5 +42,7 @@ export const MIX: readonly Operation[] = [
   { name: "get-blob", weight: 10, run: getBlob },
 ];
 
-/** The last two take seconds, so each round runs them at a fixed point, beside the mix. */
-export const OPERATION_NAMES = [...MIX.map(({ name }) => name), "backup", "large-object"];
+/** These take seconds, so each round runs them at a fixed point. */
+const LONG_OPERATIONS = ["backup", "large-object", "poll-after-download", "rolling-restart"];
+
+export const OPERATION_NAMES = [...MIX.map(({ name }) => name), ...LONG_OPERATIONS];

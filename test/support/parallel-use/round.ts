@@ -11,10 +11,12 @@ import { Client, type Workspace } from "./client.ts";
 import { ContentPool } from "./content.ts";
 import { expectCleanLogs, expectCleanMetrics, expectIntactReplicas, expectNoServerErrors } from "./damage.ts";
 import { get } from "./downloads.ts";
+import { pollAfterDownloads } from "./kept-connections.ts";
 import { useLargeObject } from "./large-objects.ts";
 import { MIX, type Operation } from "./mix.ts";
 import { listVersionIds, needsRestore, readVersion } from "./read-back.ts";
 import { Recorder } from "./recorder.ts";
+import { restartUnderDownloads } from "./rolling-restart.ts";
 import { limitMachines, type Scarcity } from "./scarcity.ts";
 import { addMachines, startMachines, stopMachines, type Topology } from "./servers.ts";
 import { SharedObject, sharedObjects, UNVERSIONED, VERSIONED } from "./shared-object.ts";
@@ -52,7 +54,7 @@ export interface RoundResult {
   readonly failure: string | null;
 }
 
-/** One seed: parallel traffic on new drives, a restart, and a read of everything that was acknowledged. */
+/** One seed: parallel traffic on new drives, a restart, a read of everything that was acknowledged, and a rolling restart. */
 export class Round {
   private readonly options: RoundOptions;
   private readonly fleet: Fleet;
@@ -109,6 +111,7 @@ export class Round {
     await recorder.step("restart", () => startMachines(fleet));
     await recorder.step("read back", () => expectNoServerErrors(fleet, () => this.readBack()));
     await recorder.step("metrics after the restart", () => expectCleanMetrics(fleet));
+    await this.runIfIncluded("rolling-restart", () => restartUnderDownloads(fleet, this.clients));
     await recorder.step("logs", async () => expectCleanLogs(fleet));
     return {
       operations: this.operationCount,
@@ -130,6 +133,10 @@ export class Round {
     return !this.options.without?.includes(operation);
   }
 
+  private async runIfIncluded(operation: string, work: () => Promise<Outcome>): Promise<void> {
+    if (this.includes(operation)) await this.recorder.operation(operation, "all clients", work);
+  }
+
   private async createBuckets(): Promise<void> {
     const { s3 } = this.firstClient;
     for (const Bucket of [UNVERSIONED, VERSIONED]) await s3.send(new CreateBucketCommand({ Bucket }));
@@ -146,6 +153,7 @@ export class Round {
     await Promise.all([
       ...[...this.clients, ...this.slowClients].map((client) => this.runClient(client, weighted)),
       this.runLongOperations(),
+      this.runIfIncluded("poll-after-download", () => pollAfterDownloads(this.clients)),
       this.recorder.step("logs", () => this.watchLogs()),
     ]);
     this.trafficSeconds = (performance.now() - begunMs) / 1_000;

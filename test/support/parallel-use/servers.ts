@@ -20,9 +20,11 @@ export function addMachines(fleet: Fleet, topology: Topology, hasMasterKey: bool
   }
 }
 
-/** Resolves once the cluster has formed, after which no request has a reason to get 503. */
+/** Starts those that are not running. Resolves once the cluster has formed, after which no request has a reason to get 503. */
 export async function startMachines({ machines }: Fleet): Promise<void> {
-  for (const machine of machines) machine.start(machines.length > 1 ? withUrls(machines) : alone(machine));
+  for (const machine of machines) {
+    if (!machine.isRunning) machine.start(machines.length > 1 ? withUrls(machines) : alone(machine));
+  }
   const nodeCount = machines.flatMap(({ drives }) => drives).length;
   for (const machine of machines) {
     const problem = await lastingProblem(() => whyNotReady(machine, nodeCount), START_TIMEOUT_MS);
