@@ -13,7 +13,11 @@ const LIFECYCLE =
 
 let node: StartedNode;
 beforeAll(async () => {
-  node = await startNode({ buckets: ["docs"], CASK_ACCESS_KEYS: `${ROOT.name}:${ROOT.secret}:admin` });
+  node = await startNode({
+    buckets: ["docs"],
+    CASK_ACCESS_KEYS: `${ROOT.name}:${ROOT.secret}:admin`,
+    CASK_CLUSTER_SECRET: "secret-of-the-cluster",
+  });
 });
 afterAll(() => node.stop());
 

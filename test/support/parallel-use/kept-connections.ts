@@ -30,7 +30,7 @@ export async function pollAfterDownloads(clients: readonly Client[]): Promise<Ou
 async function pollAfterDownload(machine: Machine, object: SharedObject, content: Content, pipelines: boolean) {
   const get = (path: string) =>
     `GET ${path} HTTP/1.1\r\nhost: ${machine.host}\r\nauthorization: Bearer ${ROOT.secret}\r\n\r\n`;
-  const poll = get(`/files/${object.bucket}/quiet/?events&cursor=now&wait=${POLL_SECONDS}`);
+  const poll = get(`/files/${object.bucket}/?events&prefix=quiet/&cursor=now&wait=${POLL_SECONDS}`);
   const socket = connect({ host: machine.host, port: PORTS.console, noDelay: true });
   await once(socket, "connect");
   const connection = new RawClient(socket);
