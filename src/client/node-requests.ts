@@ -183,7 +183,7 @@ async function* whileAccepted(chunks: AsyncIterable<Uint8Array>, idle: IdleTimeo
 function baseUrlOf(text: string): string {
   const url = URL.parse(text);
   if (url && /^https?:$/.test(url.protocol)) return url.href.replace(/\/+$/, "");
-  throw new CaskError("BAD_REQUEST", `${text} is not a node address, such as http://127.0.0.1:8080`);
+  throw new CaskError("BAD_REQUEST", `${text} is not the URL of a node, such as http://127.0.0.1:8080`);
 }
 
 function headersOf(headers: Record<string, string>): Headers {

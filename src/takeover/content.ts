@@ -91,5 +91,5 @@ async function* ofSize(chunks: AsyncIterable<Buffer>, sizeBytes: number): AsyncG
     if (rest < 0) break;
     yield chunk;
   }
-  if (rest !== 0) throw new Error("its data is damaged: its size differs from the one in its metadata");
+  if (rest !== 0) throw new Error("its data is damaged: its size differs from that in its metadata");
 }

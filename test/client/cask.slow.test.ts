@@ -161,7 +161,7 @@ test("a 404 of another program does not mean that a file is absent", async () =>
   await expect(wrong.bucket("docs").get("a")).rejects.toThrow("404");
   await expect(wrong.has(`sha1:${"0".repeat(40)}`)).rejects.toThrow("404");
   other.close();
-  expect(() => new Cask("localhost:8080")).toThrow("not a node address");
+  expect(() => new Cask("localhost:8080")).toThrow("not the URL of a node");
 });
 
 test("reports the progress of uploads", async () => {

@@ -29,14 +29,9 @@ export function secretFor(access: Pick<Access, "keyOf">): (accessKey: string) =>
   return (accessKey) => {
     const key = access.keyOf(accessKey);
     if (key) return key.secret;
-    throw new S3Error(
-      403,
-      "InvalidAccessKeyId",
-      "no usable access key has this name: see CASK_ACCESS_KEYS and `cask key list`",
-      {
-        AWSAccessKeyId: accessKey,
-      },
-    );
+    throw new S3Error(403, "InvalidAccessKeyId", "this access key is unknown or no longer valid: see `cask key list`", {
+      AWSAccessKeyId: accessKey,
+    });
   };
 }
 
