@@ -412,7 +412,7 @@ export const SETTINGS = {
   }),
   CASK_BACKUP_PASSWORD: v.text({
     example: "A-LONG-PASSWORD",
-    desc: "Encrypts a new backup target, and opens an encrypted one (see docs/backup-encryption.md)",
+    desc: "Encrypts a new backup target, and opens an encrypted one (see docs/backup-reference.md)",
     secret: true,
   }),
   CASK_WEBHOOKS: v.webhooks({

@@ -16,7 +16,7 @@ const NAMES: Readonly<Record<string, string>> = {
 };
 
 export const SHARE_REMEDY =
-  'An outage of the file server can damage it. Put CASK_STATE_DIR on a local disk, as "Network shares" in docs/running.md shows.';
+  'An outage of the file server can damage it. Put CASK_STATE_DIR on a local disk, as "Network shares" in docs/server.md shows.';
 
 /** Returns the name of the network file system on which a folder is or would be created, or null. */
 export function networkShareOf(folder: string, mountTable?: string): string | null {
@@ -33,7 +33,7 @@ export function shareWarnings(stateFolder: string): string[] {
 /** A sentence to append to a message that blames another process for a lock, or "". */
 export function lockAdviceFor(folder: string): string {
   if (networkShareOf(folder) !== "SMB") return "";
-  return `. If there is none, the cause is SMB, whose locks don't work for cask: mount the share with nobrl, and see "Network shares" in docs/running.md`;
+  return `. If there is none, the cause is SMB, whose locks don't work for cask: mount the share with nobrl, and see "Network shares" in docs/server.md`;
 }
 
 function nearestRealPath(folder: string): string {

@@ -62,7 +62,7 @@ export async function changeBackupPassword(installation: Installation): Promise<
   const { first } = installation;
   const password = newSecret();
   first.write("new-password.txt", `${password}\n`);
-  const section = installation.section("docs/backup-encryption.md#Change the password");
+  const section = installation.section("docs/backup-reference.md#Change the password");
   await first.type(withSettings(section.command("cask backup password")));
   installation.setEverywhere({ CASK_BACKUP_PASSWORD: password });
   await installation.restartInTurn();
