@@ -67,8 +67,16 @@ export interface PlanOptions {
 }
 
 /**
- * Until a loss is accepted, the plan has nothing that existed when the loss was noticed. Throws PRECONDITION_FAILED if the
- * new snapshot is empty or partial, or may hide a loss.
+ * Returns what pruning may remove. Throws PRECONDITION_FAILED if the new snapshot is empty or partial, or may hide a loss.
+ *
+ * The rules alone would destroy a backup when it is needed most. After a cluster has lost its objects, each new snapshot is a valid one
+ * of what is left, and would push the last good ones out. So the rules only propose, and these stay whatever they say:
+ *
+ * - everything up to a snapshot that has shown a loss, until an operator accepts that loss;
+ * - the new snapshot and the one before it, and whatever is younger than MIN_AGE_MS, in case a loss is not noticed yet;
+ * - the snapshots of other clusters. A cluster that has lost all its disks is another cluster, and its first snapshot is empty.
+ *
+ * Ages count from the new snapshot and not from a clock. So a backup that has not run for months does not expire meanwhile.
  */
 export function planRemoval(
   { catalog, changes, blobLists }: IndexFiles,

@@ -40,9 +40,15 @@ export interface DrainOptions extends Services {
 }
 
 /**
- * Moves all blobs off a node before it is shut down. From the start the node is read-only and
- * vouches for nothing. Complete when CASK_REPLICATION other volumes have vouched for each blob or
- * garbage-collected it, and the node has handed over its vote and its metadata. Nothing is deleted.
+ * Moves all blobs off a node before it is shut down. It deletes nothing, but an operator destroys the disk on its word.
+ *
+ * A drain is complete when one whole pass has found each blob vouched for by CASK_REPLICATION other volumes or garbage-collected by
+ * them, and the node has handed over its vote and its metadata. A pass takes long, and three things could outdate it meanwhile:
+ *
+ * - A new replica could arrive behind its position. So the node is read-only, and a pass begins only after the last commit has ended.
+ * - Another node could trim its replica, relying on this one. So a draining node vouches for nothing.
+ * - A node that has vouched could leave. So a pass counts only if the ring is the same at its end, and even a finished drain starts over
+ *   when the ring changes.
  */
 export class Drain {
   private readonly options: DrainOptions;

@@ -142,7 +142,11 @@ export class Handover {
     return hasRemoved;
   }
 
-  /** That peers lack a blob proves nothing: this may be its last replica. They must refuse it as deleted. */
+  /**
+   * This deletes a replica without a vouch and without a row of this node's own, so it needs other evidence. That peers lack the
+   * blob proves nothing, because this may be its last replica. They must refuse it as deleted, and a peer that merely lacks it stores
+   * the offered replica instead. Only peers that can still store metadata count, and none of those may have kept the blob.
+   */
   private async isDeletedElsewhere(replica: Replica, signal: AbortSignal): Promise<boolean> {
     const knowsDeletions = (node: ViewNode) => node.shortage !== "metadata";
     if (replica.holders.some(knowsDeletions)) return false;

@@ -50,8 +50,12 @@ function betterPlaced(key: Key, holders: readonly ViewNode[], view: ClusterView)
 }
 
 /**
- * Deletes this node's surplus replicas once enough other nodes have vouched for theirs. docs/architecture.md explains
- * why this can't delete the last replica.
+ * Deletes this node's surplus replicas once enough other nodes have vouched for theirs.
+ *
+ * Nodes can have different views of the cluster, so several may each take their own replica for the surplus one, and rely on each
+ * other's. A node therefore marks its replica before it asks, and a marked replica is never vouched for. Of all nodes that trim a
+ * blob, take the one that marked it last. Those that vouched for it had no mark, and don't mark the blob afterwards, so their replicas
+ * stay. Everything before `mark` only chooses candidates, and may be wrong without harm. docs/architecture.md has the whole argument.
  */
 export class Trim {
   private readonly options: TrimOptions;

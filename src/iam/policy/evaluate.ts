@@ -149,6 +149,8 @@ export function applies(statement: Statement, question: Question, context: Condi
   if (objectAcl && (!file || (objectAcl === "public" ? file.acl !== "public-read" : file.acl === "private")))
     return false;
   if (!hasResource(statement, question)) return false;
+  // A condition that can't be tested must not grant anything. If its value is unknown, such as the address behind an untrusted proxy, a
+  // Deny applies and an Allow does not. If another check of the same request tests it, this one only has to let the request get there.
   const isMet = (condition: Condition) => {
     const result = holds(condition, question, context);
     return result === "unknown" ? statement.denies === true : (result ?? !statement.denies);
@@ -166,6 +168,8 @@ function hasResource(
   if (groupOf(action).on !== "file") return resources.some((each) => each.matches(bucket));
   const root = `${bucket}/`;
   if (typeof scope !== "string") {
+    // No single key is named. A request for ANY_PREFIX asks whether some key is allowed: one matching Allow suffices, and only a Deny of
+    // all keys refuses it. Any other request affects all keys, so it needs an Allow of all, and a Deny of any one refuses it.
     const isAnyEnough = (scope === ANY_PREFIX) !== Boolean(denies);
     return resources.some((each) =>
       isAnyEnough ? each.matchesSomeAfter(root) : !prefix && each.matchesAllAfter(root),

@@ -41,7 +41,16 @@ export interface GarbageCollectorOptions
   readonly purgeAfterMs?: number | undefined;
 }
 
-/** Expires objects, and removes the data of deleted and overwritten versions. */
+/**
+ * Expires objects, and removes the data of deleted and overwritten versions.
+ *
+ * These are two steps with different risks. *Ending* an object is a change of metadata, which a rollback can undo, and one node does it
+ * for the cluster. *Removing* its data is final, and every node does that for its own replicas once the keep period has passed.
+ *
+ * Both depend on a time and on settings that may be wrong on this node alone. A clock that has jumped ahead would expire everything, so
+ * the collector uses only a time that most clocks have reached, and waits if it knows none. A TTL or a keep period may have been changed
+ * through a node that this one has not heard from, so it first pulls from a majority, and ends or releases nothing new if that fails.
+ */
 export class GarbageCollector {
   /** The time of the last purge whose data this process has removed, as far as it can. */
   collectedPurgeMs = 0;
