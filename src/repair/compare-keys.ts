@@ -1,6 +1,6 @@
 import type { Key } from "../core/key.ts";
 import { type KeyDigest, type KeyRange, keyAfter, sameDigest, splitRange } from "../core/key-range.ts";
-import { HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
+import { DIGEST_RANGES_MAX_COUNT } from "../core/limits.ts";
 import type { Peer } from "../peer/peer.ts";
 
 /** Missing keys that one comparison with a peer may report. The next one finds the rest. */
@@ -101,18 +101,22 @@ export async function eachPage(
   }
 }
 
-/** For a peer that has so many other keys that all digests would differ: asks for each key. */
+/**
+ * For a peer that has so many other keys that all digests would differ: asks for the digest of each single key. Like every
+ * comparison, that reads only the peer's inventory. `has` would ask its storage about each replica, again after every upload.
+ */
 export async function lackingOf(
   range: KeyRange,
   own: Listed,
-  peer: Pick<Peer, "has">,
+  peer: Pick<Peer, "digests">,
   signal: AbortSignal,
 ): Promise<Difference> {
   const found: Difference = { missingThere: [], missingHere: 0, truncated: false };
   await eachPage(own, range, signal, async (page) => {
-    for (const keys of inParts(page, HAS_KEYS_MAX_COUNT)) {
-      const statuses = await peer.has(keys, signal, { trustsInventory: true });
-      const missing = keys.filter((_, i) => statuses[i]?.state !== "present");
+    for (const keys of inParts(page, DIGEST_RANGES_MAX_COUNT)) {
+      const ranges = keys.map((key) => ({ from: key, to: keyAfter(key) }));
+      const digests = await peer.digests(ranges, signal);
+      const missing = keys.filter((_, i) => !digests[i]?.count);
       note(missing, found);
     }
     found.truncated = found.missingThere.length >= RECONCILE_FINDINGS_MAX_COUNT;

@@ -1,7 +1,7 @@
 import type { Key } from "../../src/core/key.ts";
-import { FIRST_KEY } from "../../src/core/key-range.ts";
-import { HAS_KEYS_MAX_COUNT, KEYS_PAGE_MAX_COUNT } from "../../src/core/limits.ts";
-import type { Peer, ReplicaStatus } from "../../src/peer/peer.ts";
+import { FIRST_KEY, type KeyRange, keyAfter } from "../../src/core/key-range.ts";
+import { DIGEST_RANGES_MAX_COUNT, KEYS_PAGE_MAX_COUNT } from "../../src/core/limits.ts";
+import type { Peer } from "../../src/peer/peer.ts";
 import { compareKeys, eachPage, lackingOf, RECONCILE_FINDINGS_MAX_COUNT } from "../../src/repair/compare-keys.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { stub } from "../support/fakes/stub.ts";
@@ -120,22 +120,21 @@ describe("pages of keys", () => {
 
 describe("asking a peer for single keys", () => {
   const holder = (held: ReadonlySet<Key>, asked: number[] = []) => ({
-    has: async (keys: readonly Key[]): Promise<ReplicaStatus[]> => {
-      asked.push(keys.length);
-      return keys.map((key, i) => {
-        if (held.has(key)) return { state: "present", sizeBytes: 1, verifiedAtMs: null, store: "s" };
-        return i % 2 ? { state: "absent" } : { state: "unknown", reason: "?" };
-      });
+    digests: async (ranges: readonly KeyRange[]) => {
+      asked.push(ranges.length);
+      for (const { from, to } of ranges)
+        if (to !== keyAfter(from)) throw new Error("a range has room for several keys");
+      return ranges.map(({ from }) => ({ count: Number(held.has(from)), sum: "" }));
     },
   });
 
-  test("finds those that are certainly absent, with a limited number of keys in each request", async () => {
+  test("finds those that its inventory lacks, with a limited number of keys in each request", async () => {
     const own = new ListedKeys(KEYS.slice(0, 2_500));
     const asked: number[] = [];
     const found = await lackingOf(ALL, own, holder(new Set(KEYS.slice(0, 2_000)), asked), never);
     expect(found.missingThere.sort()).toEqual(KEYS.slice(2_000, 2_500).sort());
     expect(found.truncated).toBe(false);
-    expect(asked).toEqual([HAS_KEYS_MAX_COUNT, HAS_KEYS_MAX_COUNT, 500]);
+    expect(asked).toEqual([DIGEST_RANGES_MAX_COUNT, DIGEST_RANGES_MAX_COUNT, 500]);
   });
 
   test("finds a key behind any number of those that the peer has", async () => {
@@ -171,11 +170,11 @@ test("a single key on each side is compared", async () => {
 });
 
 test("a peer is asked for 1,000 keys at a time, until it lacks 20,000", async () => {
-  const has = jest.fn().mockResolvedValue([]);
-  const found = await lackingOf(ALL, OWN, { has }, never);
+  const digests = jest.fn().mockResolvedValue([]);
+  const found = await lackingOf(ALL, OWN, { digests }, never);
   expect(found.missingHere).toBe(0);
   expect(OWN.requests).toBe(10);
-  expect(has.mock.calls.map(([{ length }, signal]) => [length, signal])).toEqual(Array(20).fill([1_000, never]));
+  expect(digests.mock.calls.map(([{ length }, signal]) => [length, signal])).toEqual(Array(20).fill([1_000, never]));
 });
 
 test("the listing for an empty peer ends with the first page that has no room", async () => {

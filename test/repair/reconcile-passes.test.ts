@@ -86,14 +86,16 @@ test("looks again after 2 s if a peer sends no digests, and stops when it is abo
 });
 
 test.each([
-  ["ab", "keysIn"],
-  ["ba", "has"],
-] as const)("in the order %s, a failure of %s leaves the part open", async (order, request) => {
+  ["ab", "the listing of its keys"],
+  ["ba", "the request for single keys"],
+])("in the order %s, a failure of %s leaves the part open", async (order) => {
   const { step, other, log, theirs } = setUp([order], { replication: order === "ab" ? 2 : 1 });
   theirs.sum = "b";
-  other[request].mockRejectedValue(new Error("down"));
+  const failing = jest.fn().mockRejectedValue(new Error("down"));
+  other.keysIn.mockImplementation(failing);
+  other.digests.mockImplementation(async (ranges) => (ranges[0]?.from === KEY ? failing() : [theirs]));
   for (let i = 0; i < 2; i++) expect(await step()).toMatchObject({ isRebuilt: false, queued: [] });
-  expect(other[request]).toHaveBeenCalledTimes(2);
+  expect(failing).toHaveBeenCalledTimes(2);
   expect(log.debug).toHaveBeenCalledTimes(2);
 });
 

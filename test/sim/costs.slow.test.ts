@@ -47,13 +47,30 @@ describe("a node on S3", () => {
       site.start(2);
       await site.comeToRest();
       expect(bucket.blobCount).toBe(600);
-        expect(bucket.countRequests("others")).toBeLessThanOrEqual(5 * 600);
+      expect(bucket.countRequests("others")).toBeLessThanOrEqual(5 * 600);
 
       bucket.resetCounts();
       await site.cluster.pass(HOUR_MS);
       expect(bucket.countRequests("others")).toBe(0);
     },
   );
+});
+
+test("a node on S3 that joins as the fourth is filled as cheaply, and spare replicas elsewhere cost it nothing", async () => {
+  const site = new BlobSite({ seed: 1, nodes: 4, variables: { CASK_REPAIR_RATE: "20KB" } });
+  site.start(0, 1, 2);
+  await site.store(400, BLOB_BYTES);
+  const bucket = site.putOnS3(3);
+  site.start(3);
+  await site.comeToRest();
+  expect(bucket.countRequests("others")).toBeLessThanOrEqual(5 * bucket.blobCount);
+
+  // An upload changes the digests, so the former owners compare their spare replicas again.
+  const formerCount = bucket.blobCount;
+  bucket.resetCounts();
+  await site.store(50, BLOB_BYTES);
+  await site.cluster.pass(120_000);
+  expect(bucket.countRequests("others")).toBe(3 * (bucket.blobCount - formerCount));
 });
 
 describe.each(RATES)("repair at %s/s sends little more than the minimum", (rate) => {
