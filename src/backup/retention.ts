@@ -67,7 +67,8 @@ export interface PlanOptions {
 }
 
 /**
- * Returns what pruning may remove. Throws PRECONDITION_FAILED if the new snapshot is empty or partial, or may hide a loss.
+ * Returns what pruning may remove. Throws PRECONDITION_FAILED if the new snapshot is partial, may hide a loss, or is empty and
+ * would replace others.
  *
  * The rules alone would destroy a backup when it is needed most. After a cluster has lost its objects, each new snapshot is a valid one
  * of what is left, and would push the last good ones out. So the rules only propose, and these stay whatever they say:

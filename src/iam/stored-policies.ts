@@ -105,8 +105,8 @@ export class StoredPolicies {
    *
    * Each attachment is a record of its own, so requests are authorised between two of these writes, and a crash can end the change
    * there. A policy that allows much is often limited by another one with a Deny. So policies with a Deny are attached first and
-   * detached last, and nothing is detached before everything is attached. That way the key never has an Allow without the Deny that
-   * comes with it.
+   * detached last, and nothing is detached before everything is attached. A policy that only allows is then never in effect without those
+   * that limit it. Policies that each have a Deny are in no particular order among themselves.
    */
   attach(key: string, names: readonly string[], how: AttachmentChange): Promise<void> {
     return this.keys.restrict(key, async (rows, row) => {

@@ -64,7 +64,7 @@ export function queuedAtMs({ timeMs }: ObjectEvent, { replay }: Span): number {
  * The loop for one queue. It runs on every node, and sends on one.
  *
  * Each event is delivered at least once. A queue stores no events: it is a replicated cursor into the metadata, which every node has.
- * The cursor passes an event only when the target has accepted it, no rule wants it, or it is given up and counted as expired. So
+ * The cursor passes an event only when the target has accepted it, no rule wants it, an operator skips it, or it has expired. So
  * whichever cursor another node finds after a crash, it can only be too old, and the events after it are sent again.
  *
  * For the same reason the sender needs no lock. During a partition two nodes may both send, which repeats events but loses none.
@@ -165,7 +165,7 @@ export class Delivery {
   }
 
   /**
-   * Sends one page, and saves the progress every second, because a page takes as long as its target fails. It stops early if another
+   * Sends one page, and saves its progress at most once a second, because a page takes as long as its target fails. It stops early if another
    * node has become the sender.
    */
   private async send(queue: Queue, { events, cursor }: SettledPage): Promise<void> {
@@ -216,7 +216,7 @@ export class Delivery {
     return refusal;
   }
 
-  /** Giving up is the one way to lose an event, so its age is measured by a time that the cluster has certainly reached. */
+  /** An event that is given up is lost, so its age is measured by a time that the cluster has certainly reached. */
   private givesUp(event: ObjectEvent, span: Span | undefined): boolean {
     const { metastore, keepMs, count } = this.options;
     if (!span) return true;

@@ -26,7 +26,7 @@ export type ObjectBody = Upload & EncryptionOptions;
 /** `sizeBytes` is that of the plaintext. `sha1` and `digests` may be stored. */
 export interface ReceivedObject extends ReceivedBody {
   readonly encryption?: Encrypted;
-  /** The hash of the plaintext, if ciphertext is stored. */
+  /** The hash of the plaintext, if ciphertext is stored. The caller compares it with the expected one. */
   readonly sentSha1?: string;
   readonly plainOf?: (blob: BlobSource) => BlobSource;
 }

@@ -132,8 +132,11 @@ export class Drain {
     const keys =
       this.next === undefined ? [] : inventory.keysIn({ from: this.next, to: undefined }, REPAIR_BATCH_COUNT);
     if (keys.length > 0) {
+      const { passCount } = this;
       const outcomes = await this.options.repair.repair(keys, signal);
       const good = await this.vouchedFor(keys, this.options.view(), signal);
+      // If the drain began again meanwhile, this batch must not move the new pass past the keys that it has not checked.
+      if (passCount !== this.passCount) return "busy";
       this.vouched += good.size;
       this.lacking += keys.length - good.size;
       const bad = outcomes.find(({ key, error }) => !good.has(key) && error !== null);

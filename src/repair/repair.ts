@@ -163,7 +163,7 @@ export class Repair {
     const source = await this.sourceOf(key, body, own, signal);
     const work = targets.map(async ({ node, purpose }) => {
       try {
-        await this.options.rate.take(source.sizeBytes, signal);
+        if (!(await this.isLackingAfterWait(key, node, source.sizeBytes, signal))) return;
         const { outcome } = await node.peer.put(key, source, signal, purpose);
         sent.made++;
         sent.sentBytes += source.sizeBytes;
@@ -179,6 +179,17 @@ export class Repair {
     });
     await Promise.all(work);
     return sent;
+  }
+
+  /** Waits for the rate limit, which can take long. Returns false if another sender has got to the node meanwhile. */
+  private async isLackingAfterWait(key: Key, node: ViewNode, sizeBytes: number, signal: AbortSignal): Promise<boolean> {
+    const { rate, clock, log } = this.options;
+    const begunMs = clock.nowMs();
+    await rate.take(sizeBytes, signal);
+    if (clock.nowMs() <= begunMs + STATUS_MAX_AGE_MS) return true;
+    const answers = await askForReplicas([key], () => [node], { log, signal });
+    const status = answers.get(key)?.get(node.uuid);
+    return status?.state !== "present" && !status?.inTransit;
   }
 
   private async sourceOf(key: Key, body: BlobBody, own: Peer, signal: AbortSignal): Promise<BlobSource> {

@@ -7,14 +7,23 @@ export const PASSES_APART_MAX_MS = 30 * DAY_MS;
 export interface ScrubSchedule {
   /** The least time from the beginning of one pass to that of the next. */
   readonly passesApartMs: number;
-  /** Whether the scrub reads from one replica every few seconds between two passes, to notice a disk that fails. */
-  readonly makesSpotChecks: boolean;
+  /** The least time between two spot checks during a rest. */
+  readonly spotCheckEveryMs: number;
+  /** Whether a spot check reads from its replica, or only looks whether it is there. */
+  readonly spotCheckReads: boolean;
 }
 
-export const DISK_SCHEDULE: ScrubSchedule = { passesApartMs: DAY_MS, makesSpotChecks: true };
+export const DISK_SCHEDULE: ScrubSchedule = { passesApartMs: DAY_MS, spotCheckEveryMs: 0, spotCheckReads: true };
 
-/** The provider bills each request and byte, and checks its own disks. A bucket that fails shows when the lease is renewed. */
-export const S3_SCHEDULE: ScrubSchedule = { passesApartMs: PASSES_APART_MAX_MS, makesSpotChecks: false };
+/**
+ * The provider bills each request and byte, and checks its own disks. An outage shows when the lease is renewed, and must not start
+ * a pass. But a person or a lifecycle rule can empty the bucket, which only a spot check reveals.
+ */
+export const S3_SCHEDULE: ScrubSchedule = {
+  passesApartMs: PASSES_APART_MAX_MS,
+  spotCheckEveryMs: 300_000,
+  spotCheckReads: false,
+};
 
 /**
  * A large store rests for an hour for each gigabyte beyond the size of a small one. Hard disks are rated for 55 to 550 TB a

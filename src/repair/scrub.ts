@@ -56,7 +56,7 @@ interface ScrubRest {
 
 export interface ScrubOptions extends Services, SpotCheckOptions {
   readonly backend: Pick<Inventory, "keys" | "ready" | "keysIn" | "added">;
-  readonly own: Pick<LocalPeer, "getForScrub" | "openReplica">;
+  readonly own: Pick<LocalPeer, "getForScrub" | "openReplica" | "has">;
   readonly schedule: ScrubSchedule;
   /** Number of keys on this node, for the estimate; null while unknown. */
   readonly count: () => number | null;
@@ -77,7 +77,7 @@ export interface ScrubOptions extends Services, SpotCheckOptions {
  * Reads and hashes every local replica in the order of the keys, and rests until the next pass is due.
  *
  * A rest lasts from a day to a month, and only bit rot may go unnoticed for that long. So the resting scrub still makes spot
- * checks of the disk, compares the inventory with it daily, and retries the replicas that it could not read.
+ * checks of the storage, compares the inventory with it daily, and retries the replicas that it could not read.
  */
 export class Scrub {
   private readonly options: ScrubOptions;
@@ -96,6 +96,7 @@ export class Scrub {
   /** An operator has asked for a pass. */
   private isPassWanted = false;
   private auditedMs: number;
+  private spotCheckedMs: number;
   /** When the unreadable replicas are tried again, and the wait after that attempt. */
   private retry = FIRST_RETRY;
   /** Those of the added replicas that `rest.replicaBytes` includes. */
@@ -105,6 +106,7 @@ export class Scrub {
     this.options = options;
     this.averaged = options.backend.added;
     this.auditedMs = options.clock.nowMs(); // the inventory lists the disk at each start
+    this.spotCheckedMs = this.auditedMs;
   }
 
   /** Lets the next step end the rest. A pass that is running goes on. */
@@ -193,7 +195,7 @@ export class Scrub {
   private async rest(signal: AbortSignal): Promise<StepResult> {
     const { clock, schedule, backend } = this.options;
     if (clock.nowMs() >= this.retry.atMs) await this.retryUnreadable(signal);
-    if (schedule.makesSpotChecks) await this.checkDisk(signal);
+    if (clock.nowMs() - this.spotCheckedMs >= schedule.spotCheckEveryMs) await this.checkStorage(signal);
     if (clock.nowMs() - this.auditedMs >= DAY_MS) await this.audit(signal);
     if (backend.added.count > this.averaged.count) await this.save();
     return this.restLeftMs() > 0 ? { afterMs: REST_STEP_MS } : "busy";
@@ -214,7 +216,8 @@ export class Scrub {
    * If a random replica is affected, many others probably are. A missing one therefore starts the audit, and an unreadable one
    * the next pass. Neither repeats for the same replica: the audit takes it out of the inventory, and the pass records it.
    */
-  private async checkDisk(signal: AbortSignal): Promise<void> {
+  private async checkStorage(signal: AbortSignal): Promise<void> {
+    this.spotCheckedMs = this.options.clock.nowMs();
     const finding = await spotCheck(this.options);
     if (!finding || this.unreadableBefore.has(finding.key)) return;
     if (finding.fault === "missing") return this.audit(signal);

@@ -54,8 +54,10 @@ function betterPlaced(key: Key, holders: readonly ViewNode[], view: ClusterView)
  *
  * Nodes can have different views of the cluster, so several may each take their own replica for the surplus one, and rely on each
  * other's. A node therefore marks its replica before it asks, and a marked replica is never vouched for. Of all nodes that trim a
- * blob, take the one that marked it last. Those that vouched for it had no mark, and don't mark the blob afterwards, so their replicas
- * stay. Everything before `mark` only chooses candidates, and may be wrong without harm. docs/architecture.md has the whole argument.
+ * blob, take the one that marked it last. Those that vouched for it had no mark then, and since it was the last, they never
+ * mark the blob. So their replicas stay.
+ *
+ * Everything before `mark` only chooses candidates, and may be wrong without harm. docs/architecture.md has the whole argument.
  */
 export class Trim {
   private readonly options: TrimOptions;

@@ -50,8 +50,10 @@ try {
 
 function scrubOf(place: { kept: ScrubCheckpoint | null }): Scrub {
   // Reads without timeouts, otherwise like the local peer.
-  const own: Pick<LocalPeer, "getForScrub" | "openReplica"> = {
-    openReplica: async () => null, // only a rest needs it
+  const own: Pick<LocalPeer, "getForScrub" | "openReplica" | "has"> = {
+    // Only a rest needs these two.
+    openReplica: async () => null,
+    has: async () => [],
     async getForScrub(key) {
       const blob = await backend.get(key);
       if (!blob) return null;

@@ -83,7 +83,7 @@ describe("a key with limits", () => {
     await step();
     expect(nodes.b.onKeyRevoked).toHaveBeenCalledTimes(1);
     expect(found()).toEqual([null, null, null]);
-    expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("has ended");
+    expect((await nodes.a.keys.list()).at(-1)?.problem).toContain("has expired");
   });
 
   test.each([

@@ -134,6 +134,22 @@ describe("does not complete", () => {
     expect(markDrained).not.toHaveBeenCalled();
   });
 
+  test("without checking all blobs again, if it was canceled and begun again during a batch", async () => {
+    const { drain, peers, keys } = setUp();
+    const made = drain();
+    await made.begin();
+    const vouch = peers[2].vouch.bind(peers[2]);
+    jest.spyOn(peers[2], "vouch").mockImplementationOnce(async (...request) => {
+      await made.cancel();
+      await made.begin();
+      return vouch(...request);
+    });
+    await made.step(never);
+    peers[2].onVouch = () => ({ vouched: false, reason: "has no replica" });
+    await run(made);
+    expect(made.status()).toMatchObject({ state: "draining", keys: keys.length });
+  });
+
   test("while other nodes have replicas but too few volumes have vouched for them", async () => {
     const { drain, peers, keys } = setUp();
     peers[2].onVouch = () => ({ vouched: false, reason: "its replica is corrupt" });

@@ -424,14 +424,28 @@ describe("the rest", () => {
     expect(resting.status()).toMatchObject({ passes: 2, unreadable: 10 });
   });
 
-  test("looks for all missing replicas as soon as a spot check misses one", async () => {
-    const { scrub, backend, inventory, keys } = await setUpResting();
-    const resting = scrub({ audit: (signal) => inventory.load(signal) });
+  test("on S3 goes on during an outage", async () => {
+    const { scrub, backend, clock } = await setUpResting();
+    const resting = scrub({ schedule: S3_SCHEDULE });
     await pass(resting);
-    for (const key of keys) await backend.delete(key, (await backend.stat(key))!.generation);
-    await resting.step(never);
-    expect(inventory.vanishedCount).toBe(10);
+    const stat = jest.spyOn(backend, "stat").mockRejectedValue(new Error("503"));
+    await clock.advance(S3_SCHEDULE.spotCheckEveryMs);
+    expect(await resting.step(never)).toEqual({ afterMs: REST_STEP_MS });
+    expect(stat).toHaveBeenCalledTimes(1);
   });
+
+  test.each([DISK_SCHEDULE, S3_SCHEDULE])(
+    "looks for all missing replicas if a spot check misses one: %j",
+    async (schedule) => {
+      const { scrub, backend, inventory, keys, clock } = await setUpResting();
+      const resting = scrub({ schedule, audit: (signal) => inventory.load(signal) });
+      await pass(resting);
+      for (const key of keys) await backend.delete(key, (await backend.stat(key))!.generation);
+      await clock.advance(schedule.spotCheckEveryMs);
+      await resting.step(never);
+      expect(inventory.vanishedCount).toBe(10);
+    },
+  );
 
   test("tries a bad sector again at growing intervals", async () => {
     const { scrub, backend, keys, clock } = await setUpResting();

@@ -8,6 +8,7 @@ jest.setTimeout(1_800_000);
 
 const HOUR_MS = 3_600_000;
 const BLOB_BYTES = 2_000;
+const SPOT_CHECKS_PER_DAY = 288;
 const SENT_MAX_SHARE = 1.15;
 
 /** At the first rate, repair takes so long that the nodes help each other. At the second, it is over in a second or two. */
@@ -34,26 +35,23 @@ describe("a node on S3", () => {
     await site.cluster.time.runUntil(31 * DAY_MS);
     expect(bucket.downloadedBlobBytes).toBe(300 * BLOB_BYTES);
     expect(bucket.countRequests("lease")).toBeLessThanOrEqual(31 * 5_760);
-    expect(bucket.countRequests("others")).toBeLessThanOrEqual(300 + 2 * 31);
+    expect(bucket.countRequests("others")).toBeLessThanOrEqual(300 + 31 * (2 + SPOT_CHECKS_PER_DAY));
   });
 
-  test.each(RATES)(
-    "is filled at %s/s with five requests for each replica, and then only renews its lease",
-    async (rate) => {
-      const site = new BlobSite({ seed: 1, nodes: 3, variables: { CASK_REPAIR_RATE: rate } });
-      site.start(0, 1);
-      await site.store(600, BLOB_BYTES);
-      const bucket = site.putOnS3(2);
-      site.start(2);
-      await site.comeToRest();
-      expect(bucket.blobCount).toBe(600);
-      expect(bucket.countRequests("others")).toBeLessThanOrEqual(5 * 600);
+  test.each(RATES)("is filled at %s/s with five requests for each replica, and then rests", async (rate) => {
+    const site = new BlobSite({ seed: 1, nodes: 3, variables: { CASK_REPAIR_RATE: rate } });
+    site.start(0, 1);
+    await site.store(600, BLOB_BYTES);
+    const bucket = site.putOnS3(2);
+    site.start(2);
+    await site.comeToRest();
+    expect(bucket.blobCount).toBe(600);
+    expect(bucket.countRequests("others")).toBeLessThanOrEqual(5 * 600);
 
-      bucket.resetCounts();
-      await site.cluster.pass(HOUR_MS);
-      expect(bucket.countRequests("others")).toBe(0);
-    },
-  );
+    bucket.resetCounts();
+    await site.cluster.pass(HOUR_MS);
+    expect(bucket.countRequests("others")).toBeLessThanOrEqual(SPOT_CHECKS_PER_DAY / 24);
+  });
 });
 
 test("a node on S3 that joins as the fourth is filled as cheaply, and spare replicas elsewhere cost it nothing", async () => {
@@ -70,7 +68,7 @@ test("a node on S3 that joins as the fourth is filled as cheaply, and spare repl
   bucket.resetCounts();
   await site.store(50, BLOB_BYTES);
   await site.cluster.pass(120_000);
-  expect(bucket.countRequests("others")).toBe(3 * (bucket.blobCount - formerCount));
+  expect(bucket.countRequests("others")).toBeLessThanOrEqual(3 * (bucket.blobCount - formerCount) + 1);
 });
 
 describe.each(RATES)("repair at %s/s sends little more than the minimum", (rate) => {
@@ -86,6 +84,15 @@ describe.each(RATES)("repair at %s/s sends little more than the minimum", (rate)
       const sentBytes = await site.countSentBytes(() => site.replaceDrive(2));
       expect(site.storedBytes(2)).toBe(lostBytes);
       expect(sentBytes / lostBytes).toBeLessThanOrEqual(SENT_MAX_SHARE);
+    });
+
+    test("to a new drive among three, with a few blobs that each take seconds", async () => {
+      const site = new BlobSite({ seed, nodes: 3, variables: { CASK_REPAIR_RATE: "40KB" } });
+      site.cluster.network.replicaMs = () => 100;
+      site.start(0, 1, 2);
+      await site.store(16, 100_000);
+      const sentBytes = await site.countSentBytes(() => site.replaceDrive(2));
+      expect(sentBytes / site.storedBytes(2)).toBeLessThanOrEqual(SENT_MAX_SHARE);
     });
 
     test("when three nodes grow to eight", async () => {

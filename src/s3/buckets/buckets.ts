@@ -189,6 +189,7 @@ export async function bodyText(
   try {
     return decodeDocument(bytes, "the document");
   } catch (error) {
-    throw new S3Error(400, malformedCode, messageOf(error));
+    // Clients show only the message, and S3's standard one would send the user looking for a syntax error.
+    throw new S3Error(400, malformedCode, "", { Message: messageOf(error) });
   }
 }

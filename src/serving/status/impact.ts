@@ -1,7 +1,7 @@
 /**
  * Decides whether a machine may stop, and what still works while some are down.
  *
- * An operator acts on the answer, so it errs in one direction only: a doubt keeps a machine running. The quorums are counted by the
+ * An operator acts on a forecast, so it errs in one direction only: a doubt keeps a machine running. The quorums are counted by the
  * same functions that requests use, with the nodes that would remain in place of those that have answered.
  */
 
@@ -86,6 +86,7 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   const { writes, lists, decides, staleReads, isSafe } = metadataOn(left, cluster, without.length > 0);
   const blobs = blobsOn(left, cluster);
   const writers = left.filter(({ acceptsBlobs }) => acceptsBlobs);
+  // Nodes that are down count here, so that an outage does not lower the number of zones that an upload needs.
   const staying = cluster.nodes.filter(({ isDraining }) => !isDraining);
   const blobQuorum = writeQuorumOf(staying, { ...cluster, needsTwoZones: cluster.needsMajority });
   const uploads = writes && meetsQuorum(writers, blobQuorum);
@@ -107,10 +108,10 @@ function metadataOn(left: readonly NodeState[], cluster: ClusterState, isForecas
   const { nodes, voters, quorum, leastQuorum, staleReads } = cluster;
   const rule = { voterCount: voters.length, quorum, leastQuorum, isStrict: isStrictQuorum(cluster) };
 
-  // Each acknowledged change is on `leastQuorum` voters, so a group that leaves out fewer than that has every change. So does a
-  // group that leaves out nobody who could have confirmed one.
+  // Each acknowledged change is on `leastQuorum` voters, so a group that leaves out fewer than that has every change.
   const includesEveryChange = (group: readonly NodeState[]) =>
     group.length > 0 && canPullWithout(voters.length - group.length, "quorum", rule);
+  // So do the remaining nodes, however few, if they leave out nobody who could have confirmed one.
   const allRespond = nodes.every((node) => left.includes(node) || (node.isLearner && !voters.includes(node.uuid)));
 
   // A voter that has just resigned is still counted. Its copy keeps changes from being lost, but no request accepts its answer.
@@ -165,7 +166,7 @@ function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blo
   const outage = { missing, unusable };
 
   if (isSafeByAcknowledgement(outage, cluster) || isSafeByRepair(outage, cluster)) return "safe";
-  if (coversWholeRange(outage)) return "lost";
+  if (takesAllDomainsOfSomeBlobs(outage)) return "lost";
   return isSafeByFailureDomains(outage, cluster) ? "safe" : "unknown";
 }
 
@@ -185,8 +186,8 @@ function isSafeByRepair({ missing, unusable }: Outage, cluster: ClusterState): b
   return hasAllReplicas && unusable.length < Math.min(cluster.replication, writers.length);
 }
 
-/** A missing node has reported blobs that are in no more failure domains than are missing. They may be in exactly those. */
-function coversWholeRange({ missing }: Outage): boolean {
+/** A missing node has reported blobs that are in no more failure domains than are missing. Some are probably in exactly those. */
+function takesAllDomainsOfSomeBlobs({ missing }: Outage): boolean {
   return missing.some(({ spread }) => spread !== undefined && spread <= countDomains(missing));
 }
 

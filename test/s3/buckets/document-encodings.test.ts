@@ -37,7 +37,7 @@ describe.each([
 ])("%s", (_, text, putPath, getPath) => {
   test("is refused in Windows-1252", async () => {
     const answer = await send("PUT", putPath, Buffer.from(text, "latin1"));
-    expect(answer).toMatchObject({ status: 400, body: expect.stringContaining("save it as UTF-8") });
+    expect(answer).toMatchObject({ status: 400, body: expect.stringMatching(/Message(>|":")[^<"]*save it as UTF-8/) });
   });
 
   test("keeps its umlaut in UTF-16", async () => {
