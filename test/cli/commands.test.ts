@@ -100,7 +100,7 @@ test("prints a line for each file that it stores, lists, deletes or restores", a
   expect(await cask("undelete docs/a/b/LICENSE")).toBe("restored docs/a/b/LICENSE");
   const stored = await cask("put --by-hash LICENSE README.md");
   expect(stored).toMatch(/^sha1:\w+ {2}LICENSE\nsha1:\w+ {2}README.md$/);
-  expect(await cask(`rm ${stored.split(" ")[0]}`)).toMatch(/for ever$/);
+  expect(await cask(`rm ${stored.split(" ")[0]}`)).toMatch(/^permanently deleted/);
 });
 
 test.each([

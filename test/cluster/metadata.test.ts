@@ -99,5 +99,5 @@ test("carries the optional fields, in up to 512 bytes", () => {
   });
   const secret = "s".repeat(512 - encodeMetadata(said, "").length);
   expect(parseMetadata(encodeMetadata(said, secret))).toEqual({ nodeInfo: said, secret });
-  expect(() => encodeMetadata(said, `${secret}s`)).toThrow("have 513 bytes");
+  expect(() => encodeMetadata(said, `${secret}s`)).toThrow("has 513 bytes");
 });

@@ -164,9 +164,9 @@ test("a drive of another server, or a copy, is left out. With equally many, the 
   await open("d{1...2}");
   await open("d3");
   cpSync(at("d1"), at("d4"), { recursive: true });
-  expect((await open("d{1...4}")).nodes.map(({ problem }) => /another server|a copy/.exec(problem ?? "")?.[0])).toEqual(
-    [undefined, undefined, "another server", "a copy"],
-  );
+  expect(
+    (await open("d{1...4}")).nodes.map(({ problem }) => /different server|a copy/.exec(problem ?? "")?.[0]),
+  ).toEqual([undefined, undefined, "different server", "a copy"]);
   await expect(open("d{2...3}")).rejects.toThrow("belongs to a different server");
 });
 

@@ -13,6 +13,8 @@ export class PipelinedRequests {
   /** Requests that wait for the current response of their connection. */
   private readonly waiting = new WeakMap<Socket, Request[]>();
   private readonly current = new WeakMap<Duplex, ServerResponse>();
+  /** How many bytes each connection had received when its last response was complete. */
+  private readonly answeredBytes = new WeakMap<Socket, number>();
 
   constructor(handler: RequestListener) {
     this.handler = handler;
@@ -38,6 +40,12 @@ export class PipelinedRequests {
     return response?.headersSent === true && !response.writableEnded;
   }
 
+  /** Whether the last response has been sent in full, and no byte has arrived since. */
+  isAtRest(socket: Socket): boolean {
+    const isAnswered = !this.current.has(socket) && socket.writableLength === 0;
+    return isAnswered && this.answeredBytes.get(socket) === socket.bytesRead;
+  }
+
   private begin(socket: Socket, [request, response]: Request): void {
     this.current.set(socket, response);
     response.once("close", () => this.next(socket));
@@ -49,6 +57,7 @@ export class PipelinedRequests {
     const next = socket.writable ? this.waiting.get(socket)?.shift() : undefined;
     if (!next) {
       this.waiting.delete(socket);
+      this.answeredBytes.set(socket, socket.bytesRead);
       return;
     }
     // Node.js resets the timeout only for a request that finds the connection idle. This one would inherit the stall

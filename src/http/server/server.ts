@@ -146,6 +146,7 @@ export class HttpServer {
     let cancelLook: () => void = () => undefined;
     const closeUnused = () => {
       if (!this.hasUnsentEnd()) this.server.closeIdleConnections();
+      else for (const socket of this.sockets) if (this.turns.isAtRest(socket)) socket.destroy();
       for (const socket of this.sockets) if (socket.bytesRead === 0) socket.destroy();
       cancelLook = clock.timer(STOP_LOOK_EVERY_MS, closeUnused);
     };
@@ -158,8 +159,8 @@ export class HttpServer {
 
   /**
    * For Node.js, a connection is idle as soon as its response has ended, even if the last bytes still wait for a slow
-   * client. `closeIdleConnections` and `close` would discard those bytes. Neither can spare a connection, and only they
-   * know which ones have begun a request. So the idle connections stay open until no such bytes are left.
+   * client. `closeIdleConnections` and `close` would discard those bytes. Neither can spare a connection, so while there
+   * are such bytes, a stop closes only the connections that it knows to be at rest.
    */
   private hasUnsentEnd(): boolean {
     return [...this.sockets].some((socket) => socket.writableLength > 0 && !this.turns.isInsideResponse(socket));

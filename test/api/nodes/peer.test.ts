@@ -221,7 +221,9 @@ test("a lookup can be canceled by its caller", async () => {
   const has = jest.spyOn(store, "has");
   await bulk();
   await local(`${KEY}/`, { method: "HEAD" });
-  expect(has.mock.calls).toEqual(Array(2).fill([[KEY], expect.any(AbortSignal)]));
+  expect(has.mock.calls.map(([keys, signal]) => [keys, signal])).toEqual(
+    Array(2).fill([[KEY], expect.any(AbortSignal)]),
+  );
 });
 
 test.each([

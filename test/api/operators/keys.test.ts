@@ -86,7 +86,7 @@ test("a removed administrator keeps neither a session nor the events of the dash
 });
 
 test.each([
-  [{ name: "boss" }, "there is a key boss"],
+  [{ name: "boss" }, "the access key boss already exists"],
   [{ name: "anonymous" }, "name: expected"],
   [{ name: "a/b" }, "name: expected"],
   [{ right: "all" }, "right: expected"],

@@ -302,7 +302,7 @@ describe("notices", () => {
     ["too few nodes", { names: { ...NAMES, cut_off: true } }, "warn", /can't confirm that its metadata is current/],
     ["stale answers", { names: { ...NAMES, serves_stale: true } }, "warn", /objects that may be out of date/],
     ["an older node", { names: { ...NAMES, older_nodes: ["http://b"] } }, "warn", /not consistent until.*http:\/\/b/],
-    ["missing names", { names: { ...NAMES, complete: false } }, "warn", /fetches object metadata/],
+    ["missing names", { names: { ...NAMES, complete: false } }, "warn", /is fetching object metadata/],
     ["rebuilding", { node: { incomplete: true } }, "warn", /until it is rebuilt/],
     ["lost blobs without any replica", { node: { incomplete: true }, members: [] }, "bad", /Restore the data/],
     ["draining", { repair: { drain: { state: "draining", text: "3 of 9" } } }, "warn", /draining: 3 of 9/],

@@ -85,6 +85,21 @@ describe.each(["http", "https"] as const)("a server that shuts down (%s)", (prot
     await stopped;
   });
 
+  test("closes an idle connection at once, although another has not read its response", async () => {
+    const body = Buffer.alloc(32 * MIB);
+    const { server, port } = await serving((req, res) => void res.end(req.url === "/large" ? body : ""));
+    const client = protocol === "http" ? http : https;
+    const agent = new client.Agent({ keepAlive: true });
+    const [small] = (await once(client.get({ ...AT, port, agent }), "response")) as [IncomingMessage];
+    const closed = once(small.socket, "close");
+    await small.toArray();
+    const [large] = (await once(client.get({ ...AT, port, path: "/large" }), "response")) as [IncomingMessage];
+    const stopped = server.stop();
+    await closed;
+    expect(Buffer.concat(await large.toArray()).length).toBe(body.length);
+    await stopped;
+  });
+
   test("does not wait for a connection without a request", async () => {
     const { server, port } = await serving((_req, res) => void res.end());
     const silent = await SILENT[protocol](port);
