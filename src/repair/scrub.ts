@@ -26,6 +26,9 @@ const SCRUB_PAUSE_MAX_MS = 3_600_000;
 /** The time between two steps of a rest. */
 export const REST_STEP_MS = 10_000;
 
+/** A clock that is set back by less does not end a rest. */
+const CLOCK_STEP_MAX_MS = 3_600_000;
+
 const FIRST_RETRY = { atMs: 0, nextWaitMs: REST_STEP_MS };
 
 export const SCRUB_SAVE_EVERY_MS = 10_000;
@@ -50,7 +53,7 @@ export interface ScrubCheckpoint {
 
 interface ScrubRest {
   readonly untilMs: number;
-  /** The average size of a replica, from the last pass and what was stored since. */
+  /** The average size of a replica, from the last pass and what was stored since. 0 if it is unknown. */
   readonly replicaBytes: number;
 }
 
@@ -76,7 +79,7 @@ export interface ScrubOptions extends Services, SpotCheckOptions {
 /**
  * Reads and hashes every local replica in the order of the keys, and rests until the next pass is due.
  *
- * A rest lasts from a day to a month, and only bit rot may go unnoticed for that long. So the resting scrub still makes spot
+ * A rest lasts from a day to a month, and only damage to single replicas may go unnoticed for that long. So the resting scrub still makes spot
  * checks of the storage, compares the inventory with it daily, and retries the replicas that it could not read.
  */
 export class Scrub {
@@ -188,8 +191,10 @@ export class Scrub {
     const { clock, mayRest } = this.options;
     if (!this.checkpoint?.rest || this.isPassWanted || !mayRest()) return 0;
     if (this.unreadableBefore.size >= SAVED_UNREADABLE_MAX_COUNT) return 0;
+    // A clock that was ahead must not stop the scrub. During a rest, `passBegunMs` is when that rest began.
+    if (this.checkpoint.passBegunMs > clock.wallMs() + CLOCK_STEP_MAX_MS) return 0;
     const leftMs = this.checkpoint.rest.untilMs - clock.wallMs();
-    return leftMs > PASSES_APART_MAX_MS + DAY_MS ? 0 : leftMs; // a clock that was wrong must not stop the scrub
+    return leftMs > PASSES_APART_MAX_MS + CLOCK_STEP_MAX_MS ? 0 : leftMs;
   }
 
   private async rest(signal: AbortSignal): Promise<StepResult> {
@@ -334,7 +339,7 @@ export class Scrub {
   private storedBytes(of: number | null): number | null {
     if (of === null || of === 0) return of;
     const rest = this.checkpoint?.rest;
-    if (rest) return Math.round(this.averageDuring(rest, of) * of);
+    if (rest) return Math.round(this.averageDuring(rest, of) * of) || null;
     return this.read > 0 ? Math.round((this.bytes / this.read) * of) : null;
   }
 
@@ -344,7 +349,7 @@ export class Scrub {
     const newCount = added.count - this.averaged.count;
     if (newCount === 0) return replicaBytes;
     const newBytes = added.bytes - this.averaged.bytes;
-    const olderCount = Math.max(0, count - newCount);
+    const olderCount = replicaBytes > 0 ? Math.max(0, count - newCount) : 0;
     return (olderCount * replicaBytes + newBytes) / (olderCount + newCount);
   }
 

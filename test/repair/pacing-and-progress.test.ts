@@ -11,7 +11,9 @@ import { Reconcile } from "../../src/repair/reconcile.ts";
 import { Repair, type RepairOutcome } from "../../src/repair/repair.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
 import { parseScrubCheckpoint, Scrub } from "../../src/repair/scrub.ts";
+import { DISK_SCHEDULE } from "../../src/repair/scrub-schedule.ts";
 import { Trim } from "../../src/repair/trim.ts";
+import { NO_REPLICAS } from "../../src/storage/inventory.ts";
 import { listOf, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../support/fakes/slow.ts";
@@ -59,11 +61,13 @@ test.each([
     const parts = setUp(holder);
     const source = holder === "a" ? parts.own : parts.other;
     const target = holder === "a" ? parts.other : parts.own;
+    const repair = new Repair(stub(parts));
     const outcomes = await whileBlocked(
       limit === "rate" ? parts.rate.take : parts.foreground.yieldTo,
-      () => new Repair(stub(parts)).repair([KEY], signal),
+      () => repair.repair([KEY], signal),
       () => expect(target.put).not.toHaveBeenCalled(),
     );
+    expect(repair.sentBytes).toBe(sentBytes);
     expect(outcomes).toEqual([{ key: KEY, result: "repaired", copies: 2, sentBytes, error: null }]);
     expect(parts.close).toHaveBeenCalledTimes(1);
     expect(parts.log[level]).toHaveBeenCalledTimes(1);
@@ -221,8 +225,10 @@ test("a scrub waits for clients and the rate, and saves a pass also if its audit
     stub({
       ...parts,
       own: { getForScrub: own.get },
-      backend: { keys: () => streamOf(KEY) },
+      backend: { keys: () => streamOf(KEY), added: NO_REPLICAS },
       count: () => 3,
+      schedule: DISK_SCHEDULE,
+      mayRest: () => false,
       intervalMs: 0,
       load: slow(null),
       save,
@@ -270,7 +276,9 @@ test.each(["onFullyReplicated", "onRebuilt"] as const)(
     const hooks = { onFullyReplicated: slow(), onRebuilt: slow() };
     const digests = jest.fn(async (..._args: unknown[]) => clock.advance(1_000).then(() => [{ count: 0, sum: "" }]));
     for (const { peer } of parts.view().nodes) Object.assign(peer, { digests });
-    const reconcile = new Reconcile(stub({ ...IDLE.reconcile, ...parts, isReady: () => true, queue: {}, ...hooks }));
+    const reconcile = new Reconcile(
+      stub({ ...IDLE.reconcile, ...parts, isReady: () => true, queue: { helpWith: jest.fn() }, ...hooks }),
+    );
     await clock.advance(5);
     await whileBlocked(hooks[hook], () => reconcile.step(signal));
     expect(reconcile.status()).toEqual({
@@ -313,11 +321,11 @@ test("the status estimates the rest of a repair, and counts from zero when the q
   const onAdd = jest.fn();
   const queue = new RepairQueue({ onAdd });
   const rebalanced = jest.fn();
-  const repair = jest
-    .spyOn(Repair.prototype, "repair")
-    .mockImplementation((keys) =>
-      clock.sleep(2_000).then(() => keys.map((key) => stub<RepairOutcome>({ key, sentBytes: 2 }))),
-    );
+  const repair = jest.spyOn(Repair.prototype, "repair").mockImplementation(async function (this: Repair, keys) {
+    await clock.sleep(2_000);
+    this.sentBytes += 2 * keys.length;
+    return keys.map((key) => stub<RepairOutcome>({ key }));
+  });
   const all = new AntiEntropy(
     stub({
       ...parts,

@@ -535,6 +535,24 @@ describe("the rest", () => {
     expect(await hoursUntilNextRead()).toBe(0);
   });
 
+  test("ends if the clock has gone back to before it began", async () => {
+    const { hoursUntilNextRead, disk, clock } = await afterPass(1e7, HOUR_MS);
+    const aheadMs = clock.wallMs() + 20 * DAY_MS;
+    disk.place = { ...disk.place!, passBegunMs: aheadMs, rest: { untilMs: aheadMs + DAY_MS, replicaBytes: 1 } };
+    expect(await hoursUntilNextRead()).toBe(0);
+  });
+
+  test("knows no size of replicas that were stored just before a crash, until it stores another", async () => {
+    const { scrub, inventory } = await setUpResting(0);
+    await pass(scrub());
+    await storeBlob(inventory, bytesOf(1_000, 1));
+    const restarted = scrub();
+    await restarted.step(never);
+    expect(restarted.status().storedBytes).toBeNull();
+    await storeBlob(inventory, bytesOf(1_000, 2));
+    expect(restarted.status().storedBytes).toBe(2_000);
+  });
+
   test("keeps a daily audit, and the estimate of the stored bytes", async () => {
     const audit = jest.fn(async () => undefined);
     const { restarted, clock } = await afterPass(1e12, HOUR_MS, { audit });
