@@ -311,8 +311,10 @@ export class Scrub {
 
   private restAfter({ passBytes = 0, passBegunMs, visited }: ScrubCheckpoint): ScrubRest {
     const { clock, schedule } = this.options;
+    const endedMs = clock.wallMs();
+    const begunMs = Math.min(passBegunMs, endedMs); // the clock may have been corrected during the pass
     return {
-      untilMs: nextPassMs({ begunMs: passBegunMs, endedMs: clock.wallMs(), bytes: passBytes }, schedule),
+      untilMs: nextPassMs({ begunMs, endedMs, bytes: passBytes }, schedule),
       replicaBytes: visited > 0 ? passBytes / visited : 0,
     };
   }

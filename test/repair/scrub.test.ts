@@ -542,6 +542,14 @@ describe("the rest", () => {
     expect(await hoursUntilNextRead()).toBe(0);
   });
 
+  test("lasts a day if the clock was set back during the pass", async () => {
+    const { scrub, disk, clock, keys } = await setUpResting();
+    disk.place = { next: keys[9] as Key, passBegunMs: clock.wallMs() + 20 * DAY_MS, visited: 9, passes: 0 };
+    const resting = scrub();
+    await pass(resting);
+    expect(resting.status().nextPassSeconds).toBe(DAY_MS / 1_000);
+  });
+
   test("knows no size of replicas that were stored just before a crash, until it stores another", async () => {
     const { scrub, inventory } = await setUpResting(0);
     await pass(scrub());
