@@ -184,7 +184,7 @@ test("an archive with an SSE-C object is refused before it begins", async () => 
 test("an upload that began before the bucket's default takes no plain part", async () => {
   const { UploadId } = await s3.createMultipartUpload(at("a"));
   await encryptBucket();
-  await expect(s3.uploadPart({ ...at("a"), UploadId, PartNumber: 1, Body: MARKER })).rejects.toThrow("begin it again");
+  await expect(s3.uploadPart({ ...at("a"), UploadId, PartNumber: 1, Body: MARKER })).rejects.toThrow("start it again");
   await expectHidden();
 });
 

@@ -150,17 +150,23 @@ export class ClusterClock {
     const view = this.view();
     if (view === null) return wallMs;
     if (!view.joined) return null;
-    const offsets: Offset[] = view.isLearner ? [] : [{ minMs: wallMs - nowMs, maxMs: wallMs - nowMs }];
-    for (const { uuid } of view.nodes) {
-      const other = uuid === view.self ? undefined : this.others.get(uuid);
-      if (other && nowMs - other.atMs <= COMPARED_WITHIN_MS) offsets.push(other);
-    }
+    const offsets = this.recentOffsets(view, nowMs, wallMs);
     if (offsets.length >= this.known.offsets.length || nowMs - this.known.atMs > KEPT_MS) {
       this.known = { offsets, atMs: nowMs };
     }
     const best = this.known.offsets.map((offset) => offset[bound]).sort((a, b) => a - b);
     const offsetMs = best.at(indexOf(Math.floor(Math.max(best.length, view.nodes.length) / 2) + 1));
     return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);
+  }
+
+  /** Returns the offsets of the clocks that count and were compared recently, with that of this node. */
+  private recentOffsets(view: ClockView, nowMs: number, wallMs: number): Offset[] {
+    const offsets: Offset[] = view.isLearner ? [] : [{ minMs: wallMs - nowMs, maxMs: wallMs - nowMs }];
+    for (const { uuid } of view.nodes) {
+      const other = uuid === view.self ? undefined : this.others.get(uuid);
+      if (other && nowMs - other.atMs <= COMPARED_WITHIN_MS) offsets.push(other);
+    }
+    return offsets;
   }
 
   /** Drops all comparisons if the wall clock was set, or the machine was suspended (which stops the monotonic clock). */
@@ -175,11 +181,27 @@ export class ClusterClock {
   /**
    * How far the clock of this node is from the time of the majority. If the clocks that are known can't outvote each other,
    * as on two machines, it is the distance to the farther one.
+   *
+   * After a node has stopped responding, the time of the majority rests on old comparisons for an hour. A clock that goes
+   * wrong in that hour refuses clients all the same, so the recent comparisons count here too.
    */
   get ownSkewMs(): number {
     const boundsMs = [this.certainMs(), this.newMs()];
     const ownMs = this.own.wallMs();
-    return Math.max(...boundsMs.map((ms) => Math.abs((ms ?? ownMs) - ownMs)));
+    return Math.max(this.recentSkewMs(), ...boundsMs.map((ms) => Math.abs((ms ?? ownMs) - ownMs)));
+  }
+
+  /** Returns a distance from the clock of this node that at least half of the recently compared clocks have. */
+  private recentSkewMs(): number {
+    const view = this.view();
+    if (!view) return 0;
+    const nowMs = this.own.nowMs();
+    const wallMs = this.own.wallMs();
+    const ownOffsetMs = wallMs - nowMs;
+    const distancesMs = this.recentOffsets(view, nowMs, wallMs)
+      .map(({ minMs, maxMs }) => Math.max(0, minMs - ownOffsetMs, ownOffsetMs - maxMs))
+      .sort((a, b) => a - b);
+    return distancesMs[Math.floor(distancesMs.length / 2)] ?? 0;
   }
 
   /** True if the clock of this node differs from most others. */

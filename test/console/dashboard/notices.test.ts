@@ -296,7 +296,7 @@ describe("notices", () => {
       "clocks that are hours apart, without a majority",
       { names: { ...NAMES, clock_skew_seconds: 7_200 } },
       "bad",
-      /too few respond to tell which is wrong/,
+      /^The clocks of the nodes differ by 2 h.*Check the time on each machine/,
     ],
     ["a wrong clock", { names: { ...NAMES, clock_wrong: true } }, "warn", /^The clock of this node differs/],
     ["too few nodes", { names: { ...NAMES, cut_off: true } }, "warn", /can't confirm that its metadata is current/],

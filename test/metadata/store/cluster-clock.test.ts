@@ -34,6 +34,18 @@ it.each([
   expect(clockAmong(others).clock.ownSkewMs).toBe(expected);
 });
 
+it("reports a skew that begins while old comparisons still decide the time", async () => {
+  const { own, clock } = clockAmong([0, 0, 0]);
+  expect(clock.ownSkewMs).toBe(0);
+  await own.advance(120_000);
+  clock.compare("b", own.nowMs() + HOUR_MS, own.nowMs());
+  clock.compare("c", own.nowMs(), own.nowMs());
+  expect(clock.ownSkewMs).toBe(0);
+  clock.compare("c", own.nowMs() + HOUR_MS, own.nowMs());
+  expect(clock.certainMs()).toBe(own.nowMs());
+  expect(clock.ownSkewMs).toBe(HOUR_MS);
+});
+
 it("takes the later one of two for new objects", () => {
   const { own, clock } = clockAmong([HOUR_MS]);
   expect(clock.newMs()).toBe(own.nowMs() + HOUR_MS);

@@ -105,13 +105,13 @@ function aboutClock({ names }: Status): Notice[] {
     return names.clock_wrong ? [notice("warn", "clock_skew", summary, "Correct it.")] : [];
   }
   const skew = formatSeconds(names.clock_skew_seconds);
-  if (names.clock_wrong) {
-    const summary = `The clock of this node differs from most others by ${skew}, so it refuses signed S3 requests.`;
-    return [{ ...notice("bad", "clock_skew", summary, "Correct it."), subject: "own" }];
-  }
-  const summary = `The clocks of the nodes differ by ${skew}, and too few respond to tell which is wrong.`;
+  // Each drive is a node, so a machine with a wrong clock and many drives can outvote the right one.
   const remedy = "The node with the wrong clock refuses signed S3 requests. Check the time on each machine.";
-  return [notice("bad", "clock_skew", summary, remedy)];
+  if (names.clock_wrong) {
+    const summary = `The clock of this node differs from most others by ${skew}.`;
+    return [{ ...notice("bad", "clock_skew", summary, remedy), subject: "own" }];
+  }
+  return [notice("bad", "clock_skew", `The clocks of the nodes differ by ${skew}.`, remedy)];
 }
 
 function aboutHistory({ names }: Status): Notice[] {
