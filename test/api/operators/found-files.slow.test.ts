@@ -207,6 +207,7 @@ describe("small uploads without an open row", () => {
     expect((await ask("DELETE", query))[0]).toMatchObject({ reason: "it may be locked" });
     await node.stop();
     await start();
+    expect((await send("POST", "/workers/scrub/resume/", { headers: OPERATOR })).status).toBe(200);
     await until("a scrub has read both", async () => {
       const { bytes, lastPassSeconds } = (await status()).repair.scrub;
       return bytes > 0 && lastPassSeconds !== null;
