@@ -150,7 +150,7 @@ export class ClusterClock {
     const view = this.view();
     if (view === null) return wallMs;
     if (!view.joined) return null;
-    const offsets = this.recentOffsets(view, nowMs, wallMs);
+    const offsets = this.offsetsSince(nowMs - COMPARED_WITHIN_MS, view, wallMs - nowMs);
     if (offsets.length >= this.known.offsets.length || nowMs - this.known.atMs > KEPT_MS) {
       this.known = { offsets, atMs: nowMs };
     }
@@ -159,12 +159,12 @@ export class ClusterClock {
     return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);
   }
 
-  /** Returns the offsets of the clocks that count and were compared recently, with that of this node. */
-  private recentOffsets(view: ClockView, nowMs: number, wallMs: number): Offset[] {
-    const offsets: Offset[] = view.isLearner ? [] : [{ minMs: wallMs - nowMs, maxMs: wallMs - nowMs }];
+  /** Returns the offsets of the clocks that count and were compared since `sinceMs`, with that of this node. */
+  private offsetsSince(sinceMs: number, view: ClockView, ownOffsetMs: number): Offset[] {
+    const offsets: Offset[] = view.isLearner ? [] : [{ minMs: ownOffsetMs, maxMs: ownOffsetMs }];
     for (const { uuid } of view.nodes) {
       const other = uuid === view.self ? undefined : this.others.get(uuid);
-      if (other && nowMs - other.atMs <= COMPARED_WITHIN_MS) offsets.push(other);
+      if (other && other.atMs >= sinceMs) offsets.push(other);
     }
     return offsets;
   }
@@ -183,25 +183,24 @@ export class ClusterClock {
    * as on two machines, it is the distance to the farther one.
    *
    * After a node has stopped responding, the time of the majority rests on old comparisons for an hour. A clock that goes
-   * wrong in that hour refuses clients all the same, so the recent comparisons count here too.
+   * wrong in that hour refuses clients all the same, so the latest comparison with each node counts here too.
    */
   get ownSkewMs(): number {
     const boundsMs = [this.certainMs(), this.newMs()];
     const ownMs = this.own.wallMs();
-    return Math.max(this.recentSkewMs(), ...boundsMs.map((ms) => Math.abs((ms ?? ownMs) - ownMs)));
+    return Math.max(this.latestSkewMs(), ...boundsMs.map((ms) => Math.abs((ms ?? ownMs) - ownMs)));
   }
 
-  /** Returns a distance from the clock of this node that at least half of the recently compared clocks have. */
-  private recentSkewMs(): number {
+  /** Returns a distance from the clock of this node that at least half of all nodes had at their latest comparison. */
+  private latestSkewMs(): number {
     const view = this.view();
     if (!view) return 0;
     const nowMs = this.own.nowMs();
-    const wallMs = this.own.wallMs();
-    const ownOffsetMs = wallMs - nowMs;
-    const distancesMs = this.recentOffsets(view, nowMs, wallMs)
+    const ownOffsetMs = this.own.wallMs() - nowMs;
+    const farthestFirstMs = this.offsetsSince(nowMs - KEPT_MS, view, ownOffsetMs)
       .map(({ minMs, maxMs }) => Math.max(0, minMs - ownOffsetMs, ownOffsetMs - maxMs))
-      .sort((a, b) => a - b);
-    return distancesMs[Math.floor(distancesMs.length / 2)] ?? 0;
+      .sort((a, b) => b - a);
+    return farthestFirstMs[Math.ceil(view.nodes.length / 2) - 1] ?? 0;
   }
 
   /** True if the clock of this node differs from most others. */

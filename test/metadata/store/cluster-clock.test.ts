@@ -46,6 +46,14 @@ it("reports a skew that begins while old comparisons still decide the time", asy
   expect(clock.ownSkewMs).toBe(HOUR_MS);
 });
 
+it("reports no skew if the only clock that an idle node has compared lately is the wrong one", async () => {
+  const { own, clock } = clockAmong([HOUR_MS, 0]);
+  expect(clock.ownSkewMs).toBe(0);
+  await own.advance(120_000);
+  clock.compare("b", own.nowMs() + HOUR_MS, own.nowMs());
+  expect(clock.ownSkewMs).toBe(0);
+});
+
 it("takes the later one of two for new objects", () => {
   const { own, clock } = clockAmong([HOUR_MS]);
   expect(clock.newMs()).toBe(own.nowMs() + HOUR_MS);
