@@ -14,6 +14,8 @@ const MIB = 2 ** 20;
 const DRIVE_MIB = 116;
 /** Three replicas of them fit on four drives, but not on three. */
 const OBJECTS_COUNT = 100;
+/** A node counts its ballast file as free space. */
+const BALLAST_MIB = 4;
 const contentOf = (i: number) => String(i).padEnd(MIB, "x");
 
 const fleet = new Fleet();
@@ -51,6 +53,13 @@ function freeMib(machine: Machine): number {
     await until("the cluster is complete", isRecovered);
     await first.s3({ method: "PUT", path: "/docs" });
     for (let i = 0; i < OBJECTS_COUNT; i++) expect(await upload(i)).toBe(200);
+    // A node reads its free space only every few seconds, and all these uploads may fit between two readings.
+    for (const machine of fleet.machines) {
+      await until("the node has noticed the uploads", async () => {
+        const { node } = await machine.status();
+        return node.free_bytes !== null && node.free_bytes / MIB < freeMib(machine) + BALLAST_MIB + 1;
+      });
+    }
 
     const { output } = await first.cask("status");
     expect(output).toContain("could not absorb a lost machine");
