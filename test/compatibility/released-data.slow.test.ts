@@ -3,7 +3,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { brotliDecompressSync } from "node:zlib";
-import { BACKUP_PASSWORD, observe, type ReleasedData, startImportSource } from "../support/compatibility/released-data.ts";
+import {
+  BACKUP_PASSWORD,
+  observe,
+  type ReleasedData,
+  startImportSource,
+} from "../support/compatibility/released-data.ts";
 import { fixtureOf, RELEASES } from "../support/compatibility/releases.ts";
 import { importFully } from "../support/import/command.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";

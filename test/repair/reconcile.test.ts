@@ -350,7 +350,14 @@ describe("a pass", () => {
   test("lets exactly one of the owners that have a blob be its sender", () => {
     const { nodes } = setUp({ count: 4 }).state.view;
     for (const key of KEYS) {
-      const senders = nodes.filter((own) => isSender(key, own, true, nodes.filter((node) => node !== own)));
+      const senders = nodes.filter((own) =>
+        isSender(
+          key,
+          own,
+          true,
+          nodes.filter((node) => node !== own),
+        ),
+      );
       expect(senders).toHaveLength(1);
     }
   });
