@@ -3,7 +3,7 @@ import { LRUCache } from "lru-cache";
 import { type AccessKey, administersAll } from "../core/access-key.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { corruptRecord } from "../metadata/collection.ts";
-import { POLICIES, type SealedPolicy } from "./iam-records.ts";
+import { type IamRecords, POLICIES, type SealedPolicy } from "./iam-records.ts";
 import { denyAll, readPolicy } from "./policy/document.ts";
 import type { Statement } from "./policy/evaluate.ts";
 import { markedForMinio, unmarked } from "./policy/minio.ts";
@@ -79,12 +79,14 @@ export class StoredPolicies {
   /** Adds or replaces a policy. Resolves when no node authorises by the old one. */
   async put(name: string, text: string): Promise<void> {
     checkPolicy(name, text);
-    await this.keys.change(async (rows) => {
-      const { policyTexts: stored } = this.keys;
-      if (!stored.has(name) && stored.size >= POLICIES_MAX_COUNT)
-        throw new CaskError("BAD_REQUEST", `there are ${stored.size} policies: remove one`);
-      if (stored.get(name) !== text) await rows.putPolicy(name, text);
-    });
+    await this.keys.change((rows) => this.write(rows, name, text));
+  }
+
+  private async write(rows: IamRecords, name: string, text: string): Promise<void> {
+    const { policyTexts: stored } = this.keys;
+    if (!stored.has(name) && stored.size >= POLICIES_MAX_COUNT)
+      throw new CaskError("BAD_REQUEST", `there are ${stored.size} policies: remove one`);
+    if (stored.get(name) !== text) await rows.putPolicy(name, text);
   }
 
   /** Removes a policy. Returns false if it did not exist. */
@@ -151,11 +153,14 @@ export class StoredPolicies {
         "BAD_REQUEST",
         "the policy is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD, or start `cask server` with the root credentials and master keys that it had at the backup",
       );
-    await this.keys.current();
-    const present = this.keys.policyTexts.get(name) ?? text;
-    if (!isDeepStrictEqual(unmarked(present), unmarked(text)))
-      throw new CaskError("PRECONDITION_FAILED", `a different policy ${name} already exists`);
-    await this.put(name, present);
+    // The check and the write are one change. Otherwise the older policy would replace one that is stored in between.
+    await this.keys.change(async (rows) => {
+      const present = this.keys.policyTexts.get(name) ?? text;
+      if (!isDeepStrictEqual(unmarked(present), unmarked(text)))
+        throw new CaskError("PRECONDITION_FAILED", `a different policy ${name} already exists`);
+      checkPolicy(name, present);
+      await this.write(rows, name, present);
+    });
   }
 
   private intactTexts(): [name: string, text: string][] {

@@ -4,6 +4,7 @@ import { BucketRequests } from "../../src/buckets/bucket-requests.ts";
 import { BucketStatements } from "../../src/buckets/bucket-statements.ts";
 import { Buckets } from "../../src/buckets/buckets.ts";
 import { type AccessKey, readAccessKeys } from "../../src/core/access-key.ts";
+import type { SealedPolicy } from "../../src/iam/iam-records.ts";
 import { settingsOfPolicy } from "../../src/iam/policy/bucket-policy.ts";
 import { StoredKeys } from "../../src/iam/stored-keys.ts";
 import { StoredPolicies } from "../../src/iam/stored-policies.ts";
@@ -155,4 +156,15 @@ test("the policy of a declared bucket yields to an earlier one that its node did
   await network.round();
   for (const { buckets } of [a, b, c])
     expect(buckets.settings("docs")).toMatchObject({ createdMs: 1, policy: DENYING.policy });
+});
+
+test("a restore does not replace a policy that is stored at the same time", async () => {
+  const { a } = await openCluster();
+  await a.policies.put("shop", policy(allow("*", "*")));
+  const saved = a.policies.sealed().find(({ name }) => name === "shop") as SealedPolicy;
+  await a.policies.remove("shop");
+
+  const newer = policy(allow("GetObject", "shop/*"));
+  await Promise.allSettled([a.policies.restore(saved), a.policies.put("shop", newer)]);
+  expect((await a.policies.list()).get("shop")).toBe(newer);
 });
