@@ -5,6 +5,7 @@ import { extendedEncodeURIComponent as encoded } from "@smithy/core/protocols";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
+import { parseXml } from "../../s3/xml.ts";
 
 const ATTEMPTS_COUNT = 4;
 /** A source that says "slow down" gets 12 seconds of pauses, and others 1.4. */
@@ -146,8 +147,7 @@ export class SourceConnection {
     const status = response.statusCode ?? 0;
     if (status < 300) return response;
     const text = (await bodyOf(response)).toString();
-    // MinIO's admin API answers in JSON.
-    const field = (name: string) => new RegExp(`(?:<${name}>|"${name}":")([^<"]*)`).exec(text)?.[1] ?? "";
+    const field = (name: string) => fieldOfError(text, name);
     const code = field("Code");
     if (code === "AuthorizationHeaderMalformed") this.region = field("Region") || this.region;
     const reason = code === "" ? "" : ` ${code} (${field("Message")})`;
@@ -173,6 +173,17 @@ export class SourceConnection {
       sent.on("timeout", () => sent.destroy(new Error(`no bytes for ${IDLE_MS / 1_000} s`)));
       sent.end();
     });
+  }
+}
+
+/** Returns a field of an error document, or "". S3 answers in XML, MinIO's admin API in JSON, and a proxy in neither. */
+function fieldOfError(document: string, name: string): string {
+  const [element] = new RegExp(`<${name}>[^<]*</${name}>`).exec(document) ?? [];
+  if (element === undefined) return new RegExp(`"${name}":"([^"]*)`).exec(document)?.[1] ?? "";
+  try {
+    return String(parseXml(`<Error>${element}</Error>`, "Error")[name]);
+  } catch (_notEscaped) {
+    return element.slice(element.indexOf(">") + 1, element.lastIndexOf("<"));
   }
 }
 

@@ -323,6 +323,16 @@ describe("every listed object arrives or is named", () => {
     expect((await importPartly(provider, cask)).output).toContain("redirects to s3.eu.example.com");
   });
 
+  test.each([
+    ["The key&apos;s region is &quot;eu&quot;", `The key's region is "eu"`],
+    ["Not escaped & still shown", "Not escaped & still shown"],
+  ])("the source's message %s is shown as text", async (sent, shown) => {
+    provider.add(name);
+    const refusal = { status: 403, body: `<Error><Code>AccessDenied</Code><Message>${sent}</Message></Error>` };
+    provider.intercept = ({ bucket }) => (bucket === name ? refusal : undefined);
+    expect((await importPartly(provider, cask)).output).toContain(`AccessDenied (${shown})`);
+  });
+
   test("only verified checksums are kept, and either digest is enough", async () => {
     const checksumOf = (body: string) => ({ "x-amz-checksum-sha256": hash("sha256", body, "base64") });
     provider
