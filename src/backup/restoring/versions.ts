@@ -196,7 +196,14 @@ interface RestoredHistory {
   readonly isRepaired: boolean;
 }
 
-/** Once the history is back, makes the latest saved version take effect where it should. Returns the final outcomes. */
+/**
+ * Once the history is back, makes the latest saved version take effect where it should. Returns the final outcomes.
+ *
+ * A version that has returned to its old place is not always what readers get. It may lie below a later version or delete marker,
+ * or be so old that a lifecycle rule expires it at once. In those cases `restoreCurrent` decides whether the saved object must be
+ * added again as a new version. It is the same decision as in an unversioned bucket, so a newer write of a client is as safe here as
+ * it is there.
+ */
 async function finishLatest(
   lines: SavedHistory["lines"],
   { outcomes, isRepaired }: RestoredHistory,
