@@ -19,8 +19,7 @@ let node: StartedNode;
 let port: number;
 beforeAll(async () => {
   [port] = (await freePorts(1)) as [number];
-  const limits = { CASK_READ_TIMEOUT: "0.2", CASK_MAX_UPLOAD_SIZE: "1MiB" };
-  node = await startNode({ ...limits, CASK_COCKATIEL_PORT: String(port) }, { clock });
+  node = await startNode({ CASK_MAX_UPLOAD_SIZE: "1MiB", CASK_COCKATIEL_PORT: String(port) }, { clock });
 });
 beforeEach(() => clock.set(SECONDS * 1_000));
 afterAll(async () => {
@@ -96,11 +95,18 @@ describe("an upload", () => {
     expect((await put("/large", "x".repeat(2 ** 20 + 1))).status).toBe(413);
   });
 
-  test("that stalls gets 408 and stores nothing", async () => {
-    const client = await RawClient.at(port);
-    const answer = await client.ask("PUT /slow.txt HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\nhalf");
-    client.socket.destroy();
-    expect(answer?.status).toBe(408);
+  test("that stalls gets 408", async () => {
+    // The short timeout needs a node of its own: on a busy machine, it also ends new connections of other tests.
+    const [ownPort] = (await freePorts(1)) as [number];
+    const impatient = await startNode({ CASK_READ_TIMEOUT: "0.2", CASK_COCKATIEL_PORT: String(ownPort) });
+    try {
+      const client = await RawClient.at(ownPort);
+      const answer = await client.ask("PUT /slow.txt HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\nhalf");
+      client.socket.destroy();
+      expect(answer?.status).toBe(408);
+    } finally {
+      await impatient.stop();
+    }
   });
 
   test("that ends early stores nothing", async () => {
