@@ -6,4 +6,4 @@ import { runCampaign } from "../support/sim/campaign.ts";
  * with two runners and faults of nodes and target. `--seed N` prints one run.
  */
 
-await runCampaign(runBackup, EVENTS);
+await runCampaign({ runSeed: runBackup, expectedEvents: EVENTS });

@@ -7,4 +7,4 @@ import { runCapacity } from "../support/sim/capacity/run-capacity.ts";
  * long absences, new drives and kills. `--seed N` prints one run.
  */
 
-await runCampaign(runCapacity, EVENTS);
+await runCampaign({ runSeed: runCapacity, expectedEvents: EVENTS });

@@ -1,26 +1,31 @@
 import { parseArgs } from "node:util";
+import { countEvents, runCampaign } from "../support/sim/campaign.ts";
 import { runScenario, SCENARIOS, type ScenarioName } from "../support/sim/consistency/scenarios.ts";
 
 /**
- * `npm run campaign consistency [-- --seeds 10] [--from 1] [SCENARIO…]`: checks in the simulator whether each name is
- * linearizable, as in S3. Prints the first contradiction of each scenario, and exits with code 1 if there is one.
+ * `npm run campaign consistency [-- --seeds 10] [--from 1] [--seed N] [--only SCENARIOS]`: checks in the simulator whether
+ * each object key is linearizable, as in S3. `--seed N` prints one run. `--only` takes several names with commas.
  */
 
-Error.stackTraceLimit = 0; // thousands of errors are expected
+const OPTIONS = { only: { type: "string" } } as const;
 
-const options = { seeds: { type: "string", default: "10" }, from: { type: "string", default: "1" } } as const;
-const { values, positionals } = parseArgs({ options, allowPositionals: true });
+const { only } = parseArgs({ options: OPTIONS, strict: false }).values;
 const all = Object.keys(SCENARIOS);
-const other = positionals.find((name) => !all.includes(name));
-if (other !== undefined) throw new Error(`${other} is no scenario: use ${all.join(", ")}`);
+const names = typeof only === "string" ? only.split(",") : all;
+const unknown = names.find((name) => !all.includes(name));
+if (unknown !== undefined) throw new Error(`${unknown} is not a scenario: use ${all.join(", ")}`);
 
-for (const name of (positionals.length > 0 ? positionals : all) as ScenarioName[]) {
-  const failed: { seed: number; breach: string }[] = [];
-  for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
-    const [breach] = (await runScenario(name, seed)).oracle.breaches;
-    if (breach !== undefined) failed.push({ seed, breach });
-  }
-  console.log(`${name}: ${failed.length} of ${values.seeds} seeds with breaches`);
-  if (failed[0]) console.log(`  seed ${failed[0].seed}: ${failed[0].breach}`);
-  if (failed[0]) process.exitCode = 1;
-}
+await runCampaign({
+  seedsCount: 10,
+  ownOptions: OPTIONS,
+  async runSeed(seed) {
+    const log: string[] = [];
+    const problems: string[] = [];
+    for (const name of names as ScenarioName[]) {
+      const { oracle, history } = await runScenario(name, seed);
+      log.push(`=== ${name}`, history.join("\n"));
+      if (oracle.breaches.length > 0) problems.push(`${name}: ${oracle.breaches[0]}`);
+    }
+    return { problem: problems.length > 0 ? problems.join("\n") : null, log, events: countEvents(names) };
+  },
+});

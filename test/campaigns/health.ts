@@ -7,4 +7,4 @@ import { runHealth } from "../support/sim/health/run-health.ts";
  * disks, and stops machines on its word. `--seed N` prints one run.
  */
 
-await runCampaign(runHealth, EVENTS);
+await runCampaign({ runSeed: runHealth, expectedEvents: EVENTS });

@@ -7,4 +7,4 @@ import { runLagging } from "../support/sim/lagging/run-lagging.ts";
  * of a cluster that has a slow peer, a learner or a returning node. `--seed N` prints one run.
  */
 
-await runCampaign(runLagging, EVENTS);
+await runCampaign({ runSeed: runLagging, expectedEvents: EVENTS });

@@ -69,7 +69,8 @@ async function hunt(mutant: Mutant): Promise<string | null> {
           ]
         : [
             `test/campaigns/${mutant.hunter}.ts`,
-            ...(mutant.hunter === "trim-interleavings" ? ["20000"] : ["--seeds", values.seeds as string]),
+            "--seeds",
+            values.seeds as string,
             ...(mutant.options ?? []),
             "--until-breach",
           ];

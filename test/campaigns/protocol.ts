@@ -1,4 +1,5 @@
 import { parseArgs } from "node:util";
+import { runCampaign } from "../support/sim/campaign.ts";
 import { runWithDrains } from "../support/sim/protocol/drains.ts";
 import { HistorySchedule } from "../support/sim/protocol/history.ts";
 import { runSchedule, runWithMajority, Schedule } from "../support/sim/protocol/schedules.ts";
@@ -13,62 +14,46 @@ import { runWithZones } from "../support/sim/protocol/zones.ts";
  * `--drains`: voters drain, and are then destroyed.
  */
 
-Error.stackTraceLimit = 0; // thousands of errors are expected
+const FLAG = { type: "boolean", default: false } as const;
+const OPTIONS = { majority: FLAG, zones: FLAG, drains: FLAG, history: FLAG } as const;
+const REFUSED_DELETIONS = "deletions that a lock refused";
 
-const { values } = parseArgs({
-  options: {
-    seeds: { type: "string", default: "300" },
-    from: { type: "string", default: "1" },
-    seed: { type: "string" },
-    majority: { type: "boolean", default: false },
-    zones: { type: "boolean", default: false },
-    drains: { type: "boolean", default: false },
-    history: { type: "boolean", default: false },
-    "until-breach": { type: "boolean", default: false },
+const { values } = parseArgs({ options: { ...OPTIONS, seed: { type: "string" } }, strict: false });
+
+function chosenRun() {
+  if (values.drains) return runWithDrains;
+  if (values.zones) return runWithZones;
+  return values.majority ? runWithMajority : runSchedule;
+}
+
+async function runStagedSchedules(): Promise<void> {
+  for (const name of Object.keys(STAGED) as (keyof typeof STAGED)[]) {
+    const problem = await runStaged(name);
+    if (problem === null) continue;
+    console.log(`found after "${name}": ${problem}`);
+    process.exit(1);
+  }
+}
+
+const run = chosenRun();
+if (run === runSchedule && !values.history && values.seed === undefined) await runStagedSchedules();
+
+await runCampaign({
+  seedsCount: 300,
+  ownOptions: OPTIONS,
+  expectedEvents: values.history ? [REFUSED_DELETIONS] : [],
+  allEventsSeedsCount: 2,
+  async runSeed(seed) {
+    const result = await run(seed, values.history ? HistorySchedule : Schedule);
+    const events = new Map([
+      ["requests under faults", result.sentCount],
+      ["answers under faults", result.answeredCount],
+      ["resumed downloads of a backlog", result.backlogs.resumedCount],
+      ["starts with a half-applied backlog", result.backlogs.restartedCount],
+      ["leases recalled from slow nodes", result.recalledLeaseCount],
+      ["locked versions", result.locks.lockedCount],
+      [REFUSED_DELETIONS, result.locks.refusedCount],
+    ]);
+    return { problem: result.problem, log: result.log, events };
   },
 });
-
-const run =
-  (values.drains && runWithDrains) ||
-  (values.zones && runWithZones) ||
-  (values.majority ? runWithMajority : runSchedule);
-const Kind = values.history ? HistorySchedule : Schedule;
-
-function report(where: string, problem: string | null): void {
-  if (problem === null) return;
-  console.log(values["until-breach"] ? `found after ${where}: ${problem.split("\n")[0]}` : `${where}: ${problem}`);
-  process.exitCode = 1;
-  if (values["until-breach"]) process.exit();
-}
-
-if (values.seed === undefined) {
-  const staged = values.history || run !== runSchedule ? [] : (Object.keys(STAGED) as (keyof typeof STAGED)[]);
-  for (const name of staged) report(`"${name}"`, await runStaged(name));
-  let sent = 0;
-  let answered = 0;
-  let locked = 0;
-  let refused = 0;
-  let resumed = 0;
-  let restarted = 0;
-  let recalled = 0;
-  for (let seed = Number(values.from); seed < Number(values.from) + Number(values.seeds); seed++) {
-    const { problem, sentCount, answeredCount, locks, backlogs, recalledLeaseCount } = await run(seed, Kind);
-    report(`seed ${seed}`, problem);
-    sent = sent + sentCount;
-    answered = answered + answeredCount;
-    locked = locked + locks.lockedCount;
-    refused = refused + locks.refusedCount;
-    resumed = resumed + backlogs.resumedCount;
-    restarted = restarted + backlogs.restartedCount;
-    recalled = recalled + recalledLeaseCount;
-  }
-  console.log(`${values.seeds} seeds: ${answered} of ${sent} requests were answered under faults`);
-  console.log(`${resumed} downloads of a backlog were resumed, and ${restarted} nodes started with a half-applied one`);
-  console.log(`${recalled} leases were recalled from slow nodes`);
-  if (values.history) console.log(`${locked} versions were locked, and their locks refused ${refused} deletions`);
-  if (values.history && refused === 0) report("all seeds", "no lock has refused a deletion, so they prove nothing");
-} else {
-  const { problem, log } = await run(Number(values.seed), Kind);
-  console.log(log.join("\n"));
-  report(`seed ${values.seed}`, problem);
-}

@@ -15,4 +15,4 @@ const { values } = parseArgs({ options: OPTIONS, strict: false });
 const { pair, state, races } = values as Partial<Record<keyof typeof OPTIONS, string>>;
 const selection = { pair, state, racesCount: races === undefined ? undefined : Number(races) };
 
-await runCampaign((seed) => runRaces(seed, selection), EVENTS, OPTIONS);
+await runCampaign({ runSeed: (seed) => runRaces(seed, selection), expectedEvents: EVENTS, ownOptions: OPTIONS });

@@ -267,6 +267,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "vouch while trimming",
     what: "a node vouches for a replica that it is trimming itself",
     hunter: "trim-interleavings",
+    options: ["--seeds", "20000"],
     edits: [
       {
         file: "src/replica/trim-marks.ts",

@@ -73,8 +73,17 @@ const EXPECTED: ReadonlyArray<readonly [string, RegExp]> = [
   ["a name of Cockatiel's API that can't be used again", /^unique again: NAME_DELETED$/],
 ];
 
-/** Returns the events that did not occur. */
-export function missingEvents(events: ReadonlyMap<string, number>): string[] {
-  const seen = [...events.keys()];
-  return EXPECTED.filter(([, pattern]) => !seen.some((event) => pattern.test(event))).map(([name]) => name);
+export const EXPECTED_EVENTS = EXPECTED.map(([name]) => name);
+
+/** Counts the events of a simulator's run under the names of the expected ones. */
+export function expectedEventsIn(events: ReadonlyMap<string, number>): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const [name, pattern] of EXPECTED) {
+    const matching = [...events].filter(([event]) => pattern.test(event));
+    counts.set(
+      name,
+      matching.reduce((sum, [, times]) => sum + times, 0),
+    );
+  }
+  return counts;
 }

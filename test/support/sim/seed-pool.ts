@@ -1,52 +1,51 @@
-import { fork } from "node:child_process";
-import { once } from "node:events";
+import { type ChildProcess, fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { SeedResult } from "./run-seed.ts";
 
+export interface SeedRequest {
+  readonly seed: number;
+  /** A history is large, so it is sent back only if somebody reads it. */
+  readonly keepsHistory: boolean;
+}
+
 /** The part of a result that is sent between processes. */
-export type SeedSummary = Pick<SeedResult, "seed" | "breaches" | "events">;
+export type SeedSummary = Pick<SeedResult, "breaches" | "events" | "history">;
 
 const CHILD = fileURLToPath(new URL("seed-pool-child.ts", import.meta.url));
 
-/**
- * Runs each seed in one of several processes, and yields results as they arrive. Rejects if a
- * process ends early.
- */
-export async function* runSeeds(seeds: readonly number[], processes: number): AsyncGenerator<SeedSummary> {
-  const ended: SeedSummary[] = [];
-  let wake: () => void = () => undefined;
-  let failure: Error | undefined;
-  const queue = seeds.values();
-  const children = Array.from({ length: Math.min(processes, seeds.length) }, () => {
+/** Runs seeds of the simulator in child processes: one process for each seed that runs at the same time. */
+export class SeedPool {
+  private readonly all: ChildProcess[] = [];
+  private readonly idle: ChildProcess[] = [];
+
+  constructor() {
+    process.once("exit", () => this.close());
+  }
+
+  /** Rejects if the process ends without a result. */
+  run(request: SeedRequest): Promise<SeedSummary> {
+    const child = this.idle.pop() ?? this.startChild();
+    return new Promise((resolve, reject) => {
+      const onExit = (code: number | null, signal: string | null) => {
+        reject(new Error(`the simulator process of seed ${request.seed} exited with ${code ?? signal}`));
+      };
+      child.once("exit", onExit);
+      child.once("message", (summary: SeedSummary) => {
+        child.off("exit", onExit);
+        this.idle.push(child);
+        resolve(summary);
+      });
+      child.send(request);
+    });
+  }
+
+  close(): void {
+    for (const child of this.all) child.kill("SIGKILL");
+  }
+
+  private startChild(): ChildProcess {
     const child = fork(CHILD, { serialization: "advanced" });
-    const next = () => {
-      const { value, done } = queue.next();
-      if (done) child.disconnect();
-      else child.send(value);
-    };
-    child.on("message", (result: SeedSummary) => {
-      ended.push(result);
-      next();
-      wake();
-    });
-    child.on("exit", (code, signal) => {
-      if (code !== 0) failure ??= new Error(`a simulator process exited with ${code ?? signal}`);
-      wake();
-    });
-    next();
+    this.all.push(child);
     return child;
-  });
-  try {
-    for (let told = 0; told < seeds.length; told++) {
-      while (ended.length === 0) {
-        if (failure) throw failure;
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
-      }
-      yield ended.shift() as SeedSummary;
-    }
-  } finally {
-    for (const child of children) if (child.exitCode === null && child.kill("SIGKILL")) await once(child, "exit");
   }
 }

@@ -42,8 +42,4 @@ export class Events {
   add(other: Events): void {
     for (const [event, count] of other.counts) this.note(event, count);
   }
-
-  get missing(): Event[] {
-    return EVENTS.filter((event) => !this.counts.has(event));
-  }
 }
