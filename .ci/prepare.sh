@@ -1,7 +1,11 @@
 # shellcheck shell=bash
 # What .ci/run and .ci/nightly share: a folder for the tools of .ci/install-tools, and timed stages.
+# Its arguments are options for .ci/install-tools.
 
-tools=$(mktemp -d)
+tool_options=("$@")
+# Later runs reuse the folder, until a pinned version or the Python that its environment links to changes.
+tools_id=$({ cat .ci/install-tools; python3 -VV; echo "$@"; } | sha256sum | cut -c1-16)
+tools=${XDG_CACHE_HOME:-$HOME/.cache}/cask-ci/$tools_id
 export PATH="$tools/python/bin:$tools/conda/bin:$tools/go:$PATH"
 export ALLOWED_SKIPS=.ci/allowed-skips
 # "npm ci" builds, so the tests and the campaigns need not.
@@ -12,7 +16,7 @@ own_go_flags=$(go env GOFLAGS 2>/dev/null || true)
 export GOFLAGS="$own_go_flags '-gcflags=all=-N -l -dwarf=false' '-ldflags=-s -w'"
 
 summary=""
-trap 'rm -rf "$tools"; printf "\n%s%5d s  in all\n" "$summary" "$SECONDS"' EXIT
+trap 'printf "\n%s%5d s  in all\n" "$summary" "$SECONDS"' EXIT
 
 # stage NAME COMMAND...: the first stage that fails ends the run.
 stage() {
@@ -25,6 +29,10 @@ stage() {
   [ "$status" = 0 ] || name="$name: FAILED"
   summary+=$(printf '%5d s  %s' $((SECONDS - started)) "$name")$'\n'
   [ "$status" = 0 ] || exit "$status"
+}
+
+install_tools() {
+  stage "install tools" .ci/install-tools "$tools" "${tool_options[@]}"
 }
 
 # campaign NAME OPTIONS...: a stage that runs a campaign.

@@ -29,8 +29,9 @@ perl -pi -e "s/^export const VERSION = .*/export const VERSION = \"$version\";/"
 perl -pi -e "s/^## (Unreleased|$version)\$/## $version, $(date -u +%F)/" CHANGELOG.md
 perl -pi -e "s/^(version|appVersion): .*/\$1: $version/" deploy/chart/Chart.yaml
 git commit --quiet --all --message "Release $version"
-npm ci
-LONG_RUN=1 npm run test:all
+.ci/run
+# A release must not rely on a scheduled run, which may not exist, or may have tested another commit.
+.ci/nightly all
 
 mkdir release
 npm pack --pack-destination release

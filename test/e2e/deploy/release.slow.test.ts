@@ -1,20 +1,26 @@
 import { spawnSync } from "node:child_process";
-import { cpSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
+const CHECKS = [".ci/run", ".ci/nightly"];
+
 const folders = new TemporaryFolders(tmpdir());
 afterAll(() => folders.removeAll());
 
-/** A small project with the real script. Its `docker` only prints its arguments. */
-async function project(tests: string) {
+/** A small project with the real script. Its `docker` and its checks only print their arguments, and one check may fail. */
+async function project(failingCheck?: string) {
   const cwd = await folders.make();
   const bin = await folders.make();
   for (const file of ["deploy/release.sh", "src/core/version.ts", ".gitignore", ".npmrc"])
     cpSync(file, join(cwd, file));
-  const scripts = { "test:all": tests };
-  writeFileSync(join(cwd, "package.json"), JSON.stringify({ name: "cask", version: "0.0.1", scripts }));
+  mkdirSync(join(cwd, ".ci"));
+  for (const check of CHECKS) {
+    const script = `#!/bin/sh\necho ${check} "$@"\nexit ${check === failingCheck ? 1 : 0}\n`;
+    writeFileSync(join(cwd, check), script, { mode: 0o755 });
+  }
+  writeFileSync(join(cwd, "package.json"), JSON.stringify({ name: "cask", version: "0.0.1" }));
   writeFileSync(join(cwd, "CHANGELOG.md"), "## Unreleased\n");
   writeFileSync(join(bin, "docker"), '#!/bin/sh\necho docker "$@"\n', { mode: 0o755 });
   const env = {
@@ -30,16 +36,17 @@ async function project(tests: string) {
 }
 
 test("a release has a version, a changelog, a tag, a package and images, and is made once", async () => {
-  const shell = await project("true");
+  const shell = await project();
   const made = shell("deploy/release.sh 9.8.7");
   expect(made).toMatchObject({ status: 0, stdout: expect.stringContaining("--platform linux/amd64,linux/arm64") });
+  expect(made.stdout).toContain(".ci/run\n.ci/nightly all\n");
   expect(shell("git describe --dirty; ls release").stdout).toBe("v9.8.7\ncask-9.8.7.tgz\n");
   expect(shell("cat CHANGELOG.md src/core/version.ts").stdout).toMatch(/^## 9\.8\.7, \d{4}-.*VERSION = "9\.8\.7";/s);
   expect(shell("deploy/release.sh 9.8.7")).toMatchObject({ status: 1, stderr: expect.stringContaining("exists") });
 });
 
-test("a release whose tests fail changes nothing", async () => {
-  const shell = await project("false");
+test.each(CHECKS)("a release for which %s fails changes nothing", async (check) => {
+  const shell = await project(check);
   expect(shell("deploy/release.sh 9.8.7").status).toBe(1);
   expect(shell("git log --format=%s; git tag; git status --porcelain --ignored").stdout).toBe("Begin\n");
 });
