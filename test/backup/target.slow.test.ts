@@ -9,6 +9,7 @@ import type { Target } from "../../src/backup/target.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+import { FakeS3 } from "../support/s3/fake-s3.ts";
 import { s3ClientFor } from "../support/s3/s3-client.ts";
 
 const folders = new TemporaryFolders();
@@ -137,5 +138,16 @@ test("a bare 404, as from a proxy, proves no file absent or deleted", async () =
     await expect(target.delete("snapshots/a")).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   } finally {
     proxy.close().closeAllConnections();
+  }
+});
+
+test("a listing of a bucket continues after its first page", async () => {
+  const provider = await FakeS3.start("backups");
+  try {
+    const paths = Array.from({ length: 1_001 }, (_, i) => `a/${10_000 + i}`);
+    for (const path of paths) provider.put(`cask/${path}`, Buffer.alloc(0));
+    expect(await all(openTarget("s3://backups/cask", { endpoint: provider.url }).list("a/"))).toEqual(paths);
+  } finally {
+    await provider.stop();
   }
 });

@@ -192,15 +192,19 @@ export class FakeS3 {
 
   private list(query: URLSearchParams): FakeAnswer {
     const prefix = query.get("prefix") ?? "";
-    const after = query.get("start-after") ?? "";
+    const token = query.get("continuation-token");
+    const after = token === null ? (query.get("start-after") ?? "") : Buffer.from(token, "hex").toString();
     const max = Math.min(1000, Number(query.get("max-keys") ?? 1000));
     const names = [...this.objects.keys()].filter((name) => name.startsWith(prefix) && name > after).sort();
     const shown = names.slice(0, max).map((name) => {
       const { bytes, etag } = this.objects.get(name) as FakeObject;
       return `<Contents><Key>${escapeXml(name)}</Key><Size>${bytes.length}</Size><ETag>${escapeXml(etag)}</ETag></Contents>`;
     });
-    const head = `<KeyCount>${shown.length}</KeyCount><IsTruncated>${names.length > max}</IsTruncated>`;
-    return xml(200, `<ListBucketResult>${head}${shown.join("")}</ListBucketResult>`);
+    const isTruncated = names.length > max;
+    const head = `<KeyCount>${shown.length}</KeyCount><IsTruncated>${isTruncated}</IsTruncated>`;
+    const nextToken = Buffer.from(names[max - 1] ?? after).toString("hex");
+    const next = isTruncated ? `<NextContinuationToken>${nextToken}</NextContinuationToken>` : "";
+    return xml(200, `<ListBucketResult>${head}${next}${shown.join("")}</ListBucketResult>`);
   }
 
   private listUploads(query: URLSearchParams): FakeAnswer {
