@@ -83,13 +83,16 @@ test("everybody may use objects, but not see or operate the cluster, with an ano
   await expectRights(open, (need) => ["nothing", "list", "read", "add", "write", "configure"].includes(need));
 });
 
-test("docs/http.md has one row for each route", () => {
+test("the manual has one row for each route, and those between nodes are in the architecture", () => {
   const row = (route: Route) => {
     const names = route.at.map((path) => `\`${path}\``);
     const cells = METHODS.map((method) => route.methods[method]).map((need) => (need ? ` ${need} ` : " "));
     return `| ${names.join(", ")} |${cells.join("|")}|`;
   };
-  expect(readFileSync("docs/http.md", "utf8").match(/^\| `\/.*$/gm)).toEqual(ROUTES.map(row));
+  const rowsIn = (page: string) => readFileSync(page, "utf8").match(/^\| `\/.*$/gm);
+  const isBetweenNodes = (route: Route) => Object.values(route.methods).every((need) => need === "node");
+  expect(rowsIn("docs/http.md")).toEqual(ROUTES.filter((route) => !isBetweenNodes(route)).map(row));
+  expect(rowsIn("docs/architecture.md")).toEqual(ROUTES.filter(isBetweenNodes).map(row));
 });
 
 test("each route is found at the path that is shown", () => {
