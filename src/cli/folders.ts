@@ -125,7 +125,7 @@ export async function undeleteFolder(cask: Cask, terminal: Terminal, place: stri
   await runWithProgress(terminal, { done: "restored", place, items }, async ({ name }) => {
     try {
       const restored = await cask.bucket(bucket).undelete(name);
-      return restored ?? leaveOut(terminal, `${bucket}/${name}`, "its bytes are gone (CASK_FILES_KEEP)");
+      return restored ?? leaveOut(terminal, `${bucket}/${name}`, "its data is no longer kept (CASK_FILES_KEEP)");
     } catch (error) {
       if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
       return leaveOut(terminal, `${bucket}/${name}`, "the key has an object again");

@@ -14,9 +14,7 @@ export async function resolvePointInTime(cask: Cask, terminal: Terminal, place: 
   const at = timeIn(text, now.getTime(), terminal);
   terminal.note(`${place} as it was at ${localTime(at)}`);
   if (at < keptSince) {
-    terminal.note(
-      `versions that ended before ${localTime(keptSince)} may be forgotten: objects may be missing, or older`,
-    );
+    terminal.note(`history before ${localTime(keptSince)} may have been purged, so objects may be missing or outdated`);
   }
   return at;
 }
@@ -87,7 +85,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
       return leaveOut(
         terminal,
         `${bucket}/${item.name}`,
-        outcome === "tooOld" ? "its bytes are gone" : "it has changed meanwhile",
+        outcome === "tooOld" ? "its data is no longer kept" : "it has changed meanwhile",
       );
     },
   );

@@ -60,7 +60,7 @@ function addPolicyCommands(key: Command, admin: () => Cask, terminal: () => Term
   for (const change of ["attach", "detach"]) {
     key
       .command(`${change} <name> <policies...>`)
-      .description(`${change} policies of a key`)
+      .description(change === "attach" ? "attach policies to a key" : "detach policies from a key")
       .action((name, policies: string[]) => send("change-key", { name, change, policies: policies.join() }));
   }
   for (const change of ["disable", "enable"]) {
@@ -154,7 +154,8 @@ async function list(cask: Cask, terminal: Terminal): Promise<void> {
 
 async function remove(cask: Cask, terminal: Terminal, name: string): Promise<void> {
   const result = await post<{ readonly removed: boolean }>(cask, pathTo("remove-key"), { name });
-  if (!result.removed) throw new CaskError("NOT_FOUND", `no node accepts a key ${name}; \`cask key list\` shows all`);
+  if (!result.removed)
+    throw new CaskError("NOT_FOUND", `the access key ${name} does not exist; \`cask key list\` shows all`);
   await terminal.result(result, `removed ${name}: no node accepts it any more`);
 }
 

@@ -56,7 +56,7 @@ export function program(env: Environment = environment()): Command {
   cask
     .command("start [folders...]")
     .description("try cask on this machine, with a node for each folder or file with settings")
-    .option("--nodes <number>", "how many, without folders", wholeNumber)
+    .option("--nodes <number>", "the number of nodes, if you name no folders", wholeNumber)
     .option("--sample", "store a sample and fetch it from another node")
     .action((folders, options) => start(terminal(), folders, options, withSecrets(env)));
   addSeparatePrograms(cask);
@@ -270,7 +270,7 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option(...ENDPOINT_OPTION)
     .option(...RATE_OPTION)
     .option("--every <time>", "how often you run it, such as 1d or never: the dashboard says when one is overdue")
-    .option("--keep <times>", "then remove old snapshots, except the last of, for example, 7d,4w,12m")
+    .option("--keep <times>", "then prune snapshots by this retention policy, such as 7d,4w,12m")
     .option("--accept-loss", "give up lost blobs, and agree that many objects are gone, so that --keep resumes pruning")
     .action(async (target, options) =>
       (await backupCommands()).runBackup(admin(), terminal(), target, {

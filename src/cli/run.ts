@@ -37,8 +37,7 @@ function trustAuthorities(argv: readonly string[]): void {
 /** Returns the error's message with advice on CASK_URL and CASK_TOKEN, of which the server knows nothing. */
 function explained(error: CaskError, hasToken: boolean): string {
   const { code, message } = error;
-  if (code === "UNAUTHORIZED" && hasToken)
-    return "the node knows no access key with the secret in CASK_TOKEN or --token";
+  if (code === "UNAUTHORIZED" && hasToken) return "the secret in CASK_TOKEN or --token matches no access key";
   if (code === "UNAUTHORIZED")
     return `CASK_TOKEN is not set: ${message.replace(/^send (.*), as a bearer .*/, "set it to the secret of $1")}`;
   // No access key may delete the data of an object by its hash.

@@ -10,7 +10,7 @@ export async function share(cask: Cask, terminal: Terminal, file: string, time: 
   if (!bucket || !name) throw new CaskError("BAD_REQUEST", "name an object: cask share <bucket>/<key>");
   const query = new URLSearchParams({ share: name, for: time });
   const response = await cask.requests.send(`${pathTo("bucket", encodeURIComponent(bucket))}?${query}`);
-  if (!response) throw new CaskError("NOT_FOUND", `there is no ${file}`);
+  if (!response) throw new CaskError("NOT_FOUND", `${file} does not exist`);
   const { path, expires } = (await response.json()) as SharedLink;
   const url = cask.requests.node + path;
   await terminal.result({ url, expires }, url);

@@ -88,7 +88,7 @@ export async function get(
   if (!isKey(from) && name === "") throw new CaskError("BAD_REQUEST", `name an object: cask get ${bucket}/<key>`);
   const target = to === "-" ? null : await targetOf(to, isKey(from) ? from.slice(5) : basename(name));
   const response = await (isKey(from) ? cask.fetch(from) : cask.bucket(bucket).get(name, earlier));
-  if (!response?.body) throw notFound((earlier.at ?? earlier.version) ? `such version of ${from}` : from);
+  if (!response?.body) throw notFound((earlier.at ?? earlier.version) ? `this version of ${from}` : from);
   const sizeBytes = Number(response.headers.get("content-length"));
   const body = Readable.fromWeb(response.body);
   if (target === null) return pipeline(body, process.stdout, { end: false });
@@ -173,10 +173,11 @@ export async function remove(cask: Cask, terminal: Terminal, files: readonly str
 export async function undelete(cask: Cask, terminal: Terminal, file: string): Promise<void> {
   const { bucket, name } = placeIn(file);
   const restored = await cask.bucket(bucket).undelete(name);
-  if (!restored) throw new CaskError("NOT_FOUND", `${file} was not deleted, or its bytes are gone (CASK_FILES_KEEP)`);
+  if (!restored)
+    throw new CaskError("NOT_FOUND", `${file} was not deleted, or its data is no longer kept (CASK_FILES_KEEP)`);
   await terminal.result(restored, `restored ${file}`);
 }
 
 function notFound(what: string): CaskError {
-  return new CaskError("NOT_FOUND", `there is no ${what}`);
+  return new CaskError("NOT_FOUND", `${what} does not exist`);
 }

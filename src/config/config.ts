@@ -50,7 +50,7 @@ export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_M
   variables["UV_THREADPOOL_SIZE"] = String(threads || variables["UV_THREADPOOL_SIZE"] || DISK_THREADS_COUNT);
 }
 
-/** Throws BAD_CONFIG if a file of `node --env-file` has unclear lines. */
+/** Throws BAD_CONFIG if a file of `node --env-file` has ambiguous lines. */
 export function environment(): Environment {
   return readEnvironment(processVariables(), process.execArgv);
 }

@@ -86,7 +86,7 @@ export function readEnvFile(content: string | Buffer, path = "the file"): EnvFil
     else if (SECRET.test(name) && ENDS_IN_SHELL.test(value)) warnings.push(`line ${number}: ${unquotedSecret(name)}`);
   }
   if (problems.length === 0) return { env, verbatim, warnings, foreignLines, quotedLines };
-  throw new CaskError("BAD_CONFIG", `cask cannot start, because ${path} has unclear lines:\n${problems.join("\n")}`);
+  throw new CaskError("BAD_CONFIG", `cask cannot start, because ${path} has ambiguous lines:\n${problems.join("\n")}`);
 }
 
 const UNQUOTED_OPTIONS =

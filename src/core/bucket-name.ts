@@ -10,6 +10,6 @@ export function checkBucket(bucket: string): void {
   if (BUCKET_PATTERN.test(bucket) && !IP_ADDRESS.test(bucket)) return;
   throw new CaskError(
     "BAD_REQUEST",
-    "the bucket needs a name of 3 to 63 lower-case letters, digits, dots and dashes, with a letter or digit at both ends, and not that of an IP address",
+    "the bucket needs a name of 3 to 63 lower-case letters, digits, dots and dashes, with a letter or digit at both ends, and it must not look like an IP address",
   );
 }

@@ -32,7 +32,7 @@ export const ERROR_CODES = {
   NAME_DELETED: { retry: false, meaning: "A Cockatiel object was deleted, and its key can't be reused." },
   CURSOR_EXPIRED: {
     retry: false,
-    meaning: "Events after the cursor may be forgotten. Take a new cursor, then list the bucket.",
+    meaning: "Events after the cursor may have been purged. Take a new cursor, then list the bucket.",
   },
   NOT_CACHED: {
     retry: true,

@@ -456,7 +456,7 @@ export class StoredKeys {
     if (this.isConfigured(key.name) || others.some(({ name }) => name === key.name)) throw nameTaken(key.name);
     this.checkUnused({ ...key, secret }, others);
     if (others.length >= KEYS_MAX_COUNT)
-      throw new CaskError("BAD_REQUEST", `there are ${others.length} keys: remove one`);
+      throw new CaskError("BAD_REQUEST", `the limit of ${KEYS_MAX_COUNT} access keys is reached: remove one`);
     const sealed = this.seals.encrypt(secret, contextOf(key));
     const row = { ...key, id: this.options.random.hex(ID_BYTES), createdMs, sealed };
     if (!(await this.rows.add(row))) throw nameTaken(key.name);

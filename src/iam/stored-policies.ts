@@ -85,7 +85,7 @@ export class StoredPolicies {
   private async write(rows: IamRecords, name: string, text: string): Promise<void> {
     const { policyTexts: stored } = this.keys;
     if (!stored.has(name) && stored.size >= POLICIES_MAX_COUNT)
-      throw new CaskError("BAD_REQUEST", `there are ${stored.size} policies: remove one`);
+      throw new CaskError("BAD_REQUEST", `the limit of ${POLICIES_MAX_COUNT} policies is reached: remove one`);
     if (stored.get(name) !== text) await rows.putPolicy(name, text);
   }
 
@@ -153,7 +153,8 @@ export class StoredPolicies {
         "BAD_REQUEST",
         "the policy is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD, or start `cask server` with the root credentials and master keys that it had at the backup",
       );
-    // The check and the write are one change. Otherwise the older policy would replace one that is stored in between.
+    // The check and the write are one change. Otherwise the older policy would replace one that this node stores in between.
+    // A policy that another node stores at the same moment can still lose, like any change that overlaps a restore.
     await this.keys.change(async (rows) => {
       const present = this.keys.policyTexts.get(name) ?? text;
       if (!isDeepStrictEqual(unmarked(present), unmarked(text)))

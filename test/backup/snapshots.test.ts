@@ -323,7 +323,7 @@ test("an unknown snapshot is answered with the last twenty", async () => {
       "x",
     );
   await expect(find(names)).rejects.toThrow("there are n11, n12");
-  await expect(find([])).rejects.toThrow("there are none");
+  await expect(find([])).rejects.toThrow("has no snapshots");
 });
 
 test("without rules, the newest snapshot is kept alone", () => {

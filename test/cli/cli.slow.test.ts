@@ -48,7 +48,7 @@ test("stores, lists, fetches, deletes and restores files", async () => {
   await cask(["get", "docs/a.txt", "copies/"]);
   expect(await readFile(join(folder, "copies", "a.txt"), "utf8")).toBe("hello");
   expect(await cask(["rm", "docs/a.txt"])).toMatchObject({ code: 0, out: expect.stringContaining("undelete") });
-  expect(await cask(["get", "docs/a.txt"])).toEqual({ code: 1, out: "", error: "cask: there is no docs/a.txt\n" });
+  expect(await cask(["get", "docs/a.txt"])).toEqual({ code: 1, out: "", error: "cask: docs/a.txt does not exist\n" });
   expect(await cask(["undelete", "docs/a.txt"])).toMatchObject({ code: 0, out: "restored docs/a.txt\n" });
 });
 
@@ -69,7 +69,7 @@ test("prints a link that reads a file without an access key, and says when it ex
     ]);
     expect(await cask(["share", "docs/none"], { env })).toMatchObject({
       code: 1,
-      error: "cask: there is no docs/none\n",
+      error: "cask: docs/none does not exist\n",
     });
   } finally {
     await closed.stop();
@@ -188,7 +188,7 @@ test("saves all files, verifies the backup, and restores deleted ones", async ()
   const saved = await cask(["backup", "backups", "--keep", "7d,4w", "--rate", "10"], { env });
   expect(saved).toMatchObject({
     code: 0,
-    out: expect.stringMatching(/^20\S+Z: saved \d+ files and \d+ blobs?; sent /),
+    out: expect.stringMatching(/^20\S+Z: saved \d+ objects and \d+ blobs?; sent /),
   });
   expect(saved.error).toMatch(
     /^\S+backups has no snapshots yet: .*\nremoved 0 old snapshots and 0 contents, kept 1 snapshot\n$/,

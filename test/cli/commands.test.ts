@@ -75,7 +75,7 @@ test("adds, lists and removes access keys", async () => {
   expect(list).toMatch(/^boss +admin +\* +in CASK_ACCESS_KEYS$/m);
   expect(list).toMatch(/^shop +write +\w+,\w+ +\d{4}-\d\d-\d\d$/m);
   expect(await cask("key remove shop")).toBe("removed shop: no node accepts it any more");
-  await expect(cask("key remove nobody")).rejects.toThrow("no node accepts a key nobody");
+  await expect(cask("key remove nobody")).rejects.toThrow("the access key nobody does not exist");
 });
 
 test("adds a key for folders with a secret from a file, and points out a missing bucket", async () => {
@@ -106,7 +106,7 @@ test("prints a line for each file that it stores, lists, deletes or restores", a
 test.each([
   ["put LICENSE ./LICENSE docs/", "two files are named LICENSE"],
   ["put env/node0", "say where to store it"],
-  ["rm docs/none", "there is no docs/none"],
+  ["rm docs/none", "docs/none does not exist"],
   ["undelete docs/none", "was not deleted"],
   ["share docs", "name an object"],
 ])("refuses cask %s", async (line, message) => {
@@ -115,7 +115,7 @@ test.each([
 
 describe("backup", () => {
   const RESULT = { snapshot: "S", files: 1, blobs: 2, sent: 3, sentBytes: 4, problems: 0, shrunk: false };
-  const SAVED = "S: saved 1 file and 2 blobs; sent 3 new contents, 4 bytes";
+  const SAVED = "S: saved 1 object and 2 blobs; sent 3 new contents, 4 bytes";
   beforeEach(() => void jest.mocked(backUp).mockResolvedValue(RESULT));
 
   test.each([

@@ -33,7 +33,7 @@ describe("a process", () => {
     const options = paths.map((path) => `--env-file-if-exists=${path}`);
     expect(readEnvironment({ CASK_PORT: "2" }, options)).toEqual({ CASK_PORT: "2" });
     const unclear = await fileWith(`\nCASK_ACCESS_KEYS: ${KEYS}`);
-    expect(() => readEnvironment({}, [`--env-file=${unclear}`])).toThrow(`${unclear} has unclear lines:\n  line 2`);
+    expect(() => readEnvironment({}, [`--env-file=${unclear}`])).toThrow(`${unclear} has ambiguous lines:\n  line 2`);
   });
 
   test.each(["cask_access_keys", "\uFEFFCASK_ACCESS_KEYS", "- CASK_ACCESS_KEYS", "CASK_ACCESS_KEYS\u00A0"])(

@@ -167,7 +167,7 @@ test("a drive of another server, or a copy, is left out. With equally many, the 
   expect(
     (await open("d{1...4}")).nodes.map(({ problem }) => /different server|a copy/.exec(problem ?? "")?.[0]),
   ).toEqual([undefined, undefined, "different server", "a copy"]);
-  await expect(open("d{2...3}")).rejects.toThrow("belongs to a different server");
+  await expect(open("d{2...3}")).rejects.toThrow("belong to different servers");
 });
 
 test("all drives record the cluster id on which the nodes agree", async () => {

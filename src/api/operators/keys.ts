@@ -216,7 +216,7 @@ export function policyNamesIn(given: Record<string, unknown>): string[] {
 export function textIn(given: Record<string, unknown>, field: string): string {
   const value = given[field];
   if (typeof value === "string") return value;
-  throw new CaskError("BAD_REQUEST", `${field}: expected a text`);
+  throw new CaskError("BAD_REQUEST", `${field}: expected a string`);
 }
 
 export function sendKeysPage(context: OperatorContext, res: Response, body: Html, title = "Access keys"): void {

@@ -201,8 +201,8 @@ interface RestoredHistory {
  *
  * A version that has returned to its old place is not always what readers get. It may lie below a later version or delete marker,
  * or be so old that a lifecycle rule expires it at once. In those cases `restoreCurrent` decides whether the saved object must be
- * added again as a new version. It is the same decision as in an unversioned bucket, so a newer write of a client is as safe here as
- * it is there.
+ * added again as a new version. Without `--replace`, it skips an object that is newer, and makes its write conditional on the ETag that
+ * it expects, so a client's write in between wins. A delete marker that is sent again keeps its old place, below anything newer.
  */
 async function finishLatest(
   lines: SavedHistory["lines"],

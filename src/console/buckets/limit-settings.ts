@@ -45,7 +45,7 @@ function lifetimeOf(settings: BucketSettings): string {
 }
 
 function expiryForm(fields: URLSearchParams, fault: Html | false): Html {
-  const hint = "If objects are older already, cask says how many, and asks first.";
+  const hint = "If objects are already older, cask says how many, and asks first.";
   return amount(fields, { name: "ttl", label: "Delete objects after", empty: "never", hint }, TIME_UNITS, fault);
 }
 
@@ -69,7 +69,7 @@ function quotaForm(fields: URLSearchParams, fault: Html | false): Html {
 }
 
 function cacheForm(fields: URLSearchParams, fault: Html | false): Html {
-  const hint = "If the bucket is larger already, cask says how many objects would be deleted, and asks first.";
+  const hint = "If the bucket is already larger, cask says how many objects would be deleted, and asks first.";
   return amount(fields, { name: "max", label: "Delete old objects above", empty: "no limit", hint }, BYTE_UNITS, fault);
 }
 

@@ -78,7 +78,7 @@ function timeForm({ bucket, folder, atMs, isPresent, mayWrite }: PastPage): Html
 
 function forgottenWarning(keptSinceMs: number): Html {
   return warning(
-    html`Versions that ended before ${time(keptSinceMs)} may be forgotten: objects may be missing, or older.`,
+    html`History before ${time(keptSinceMs)} may have been purged, so objects may be missing or outdated.`,
   );
 }
 

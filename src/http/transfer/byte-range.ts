@@ -8,6 +8,6 @@ export function parseRange(header: string | undefined, sizeBytes: number): ByteR
   if (first !== "" && last !== "" && Number(first) > Number(last)) return null; // invalid syntax
   const isSuffix = first === ""; // the last bytes
   const start = isSuffix ? Math.max(0, sizeBytes - Number(last)) : Number(first);
-  if (start >= sizeBytes) throw new CaskError("BAD_RANGE", `the blob has ${sizeBytes} bytes`);
+  if (start >= sizeBytes) throw new CaskError("BAD_RANGE", `the size is ${sizeBytes} bytes`);
   return { start, end: isSuffix || last === "" ? sizeBytes - 1 : Math.min(Number(last), sizeBytes - 1) };
 }

@@ -114,7 +114,10 @@ export class SendThreads {
     for (const { thread } of this.slots) {
       if (!thread.failure) continue;
       const what = thread.hasDied ? "has ended, and is replaced" : "could not start, and is tried again in 10 s";
-      this.log?.warn({ err: thread.failure }, `a send thread ${what}: ${messageOf(thread.failure)}. Downloads go on`);
+      this.log?.warn(
+        { err: thread.failure },
+        `a send thread ${what}: ${messageOf(thread.failure)}. Downloads continue`,
+      );
       if (!thread.hasDied) this.nextStartMs = this.clock.nowMs() + START_RETRY_MS;
     }
     this.slots = this.slots.filter(({ thread }) => !thread.failure);

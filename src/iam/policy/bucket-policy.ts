@@ -41,7 +41,7 @@ export function readBucketPolicy(text: string, bucket: string): Statement[] {
     const isForObjects = (resource: Pattern) => resource.matchesSomeAfter(`${bucket}/`);
     const isForBucket = (resource: Pattern) => resource.matches(bucket);
     if (!resources.every((each) => isForObjects(each) || isForBucket(each)))
-      throw new Error(`a resource is not in ${bucket}`);
+      throw new Error(`each Resource must be in the bucket ${bucket}`);
     const fits = (action: Action) => resources.some(groupOf(action).on === "file" ? isForObjects : isForBucket);
     // In an Allow, a wildcard such as `s3:*` stands for what everybody can be allowed.
     const isMeant = (action: Action) => denies || named.includes(action) || (FOR_EVERYBODY.has(action) && fits(action));

@@ -179,11 +179,19 @@ export class SourceConnection {
 /** Returns a field of an error document, or "". S3 answers in XML, MinIO's admin API in JSON, and a proxy in neither. */
 function fieldOfError(document: string, name: string): string {
   const [element] = new RegExp(`<${name}>[^<]*</${name}>`).exec(document) ?? [];
-  if (element === undefined) return new RegExp(`"${name}":"([^"]*)`).exec(document)?.[1] ?? "";
+  if (element === undefined) return fieldOfJson(document, name);
   try {
     return String(parseXml(`<Error>${element}</Error>`, "Error")[name]);
   } catch (_notEscaped) {
     return element.slice(element.indexOf(">") + 1, element.lastIndexOf("<"));
+  }
+}
+
+function fieldOfJson(document: string, name: string): string {
+  try {
+    return String(JSON.parse(document)[name] ?? "");
+  } catch (_notJson) {
+    return "";
   }
 }
 

@@ -175,7 +175,7 @@ function problemOf(drive: Drive, slot: Slot | undefined, own: readonly Drive[]):
 }
 
 export function foreignDriveMessage({ folder }: Drive, own: readonly Drive[]): string {
-  return `${folder} belongs to a different server from ${own[0]?.folder}. Mount the right drive, or an empty one`;
+  return `${folder} and ${own[0]?.folder} belong to different servers. Mount the right drive, or an empty one`;
 }
 
 /**

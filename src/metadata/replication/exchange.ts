@@ -315,6 +315,7 @@ export class Exchange {
     const areVoters = link?.incarnation !== undefined && !members.isLearner && !members.learns(link.uuid);
     // A peer with incomplete metadata can't use a lease, yet writes would wait for it.
     const hasLease = areVoters && link.isComplete && !this.speeds.withholdsLease(link) && link.giveLease();
+    // Keeping the assumed lease only costs time. So it is shortened only in the clear case: a voter that is new among complete ones.
     if (areVoters && !link.isComplete && !lacksNames) link.noteNewcomer(this.startedMs);
     let count = 0;
     for (const { end, ...part } of metastore.changes(seen, bookmark)) {

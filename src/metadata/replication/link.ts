@@ -154,7 +154,7 @@ export class Link {
   /**
    * Shortens the assumed lease, so that writes don't wait for a peer that has just joined. Called when the peer fetches while its
    * metadata is incomplete. In that state it serves no reads under a lease, and since it now knows this node, it will need one from
-   * `giveLease` before it does. What remains is a lease that this node gave before it restarted, at `startedMs`.
+   * `giveLease` before it does. What remains is a lease that this node gave in its previous process, so no later than `startedMs`.
    */
   noteNewcomer(startedMs: number): void {
     this.assumedMs = Math.min(this.assumedMs, startedMs);

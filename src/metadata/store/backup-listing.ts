@@ -58,7 +58,7 @@ export function assertKnowsChangesSince(db: SqliteFile, position: Vector): void 
   }
   const { since, purged } = vectorsFor(db, position);
   if (!covers(since, purged)) {
-    throw new CaskError("CURSOR_EXPIRED", "deletions since the backup are forgotten, so it needs a new snapshot");
+    throw new CaskError("CURSOR_EXPIRED", "deletions since the backup have been purged, so it needs a new snapshot");
   }
 }
 

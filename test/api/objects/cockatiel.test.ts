@@ -95,7 +95,7 @@ describe("an upload", () => {
     expect((await put("/large", "x".repeat(2 ** 20 + 1))).status).toBe(413);
   });
 
-  test("that stalls gets 408", async () => {
+  test("that stalls gets 408 and stores nothing", async () => {
     // The short timeout needs a node of its own: on a busy machine, it also ends new connections of other tests.
     const [ownPort] = (await freePorts(1)) as [number];
     const impatient = await startNode({ CASK_READ_TIMEOUT: "0.2", CASK_COCKATIEL_PORT: String(ownPort) });
@@ -104,6 +104,7 @@ describe("an upload", () => {
       const answer = await client.ask("PUT /slow.txt HTTP/1.1\r\nhost: localhost\r\ncontent-length: 10\r\n\r\nhalf");
       client.socket.destroy();
       expect(answer?.status).toBe(408);
+      expect(await (await fetch(`${impatient.url}/files/cockatiel/`)).text()).not.toContain("slow");
     } finally {
       await impatient.stop();
     }

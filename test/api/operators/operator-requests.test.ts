@@ -72,7 +72,7 @@ test.each([
 test.each([
   ["POST /keys/", { name: "a", right: "all" }, "read, add, write, admin"],
   ["POST /keys/", { other: 1 }, "other"],
-  ["POST /keys/remove/", { name: 1 }, "name: expected a text"],
+  ["POST /keys/remove/", { name: 1 }, "name: expected a string"],
   ["POST /keys/remove/", { name: "a", other: 1 }, "other"],
   ["POST /workers/repair/stop/", null, "repair, reconcile"],
   ["POST /workers/none/pause/", null, "repair, reconcile"],

@@ -324,11 +324,12 @@ describe("every listed object arrives or is named", () => {
   });
 
   test.each([
-    ["The key&apos;s region is &quot;eu&quot;", `The key's region is "eu"`],
-    ["Not escaped & still shown", "Not escaped & still shown"],
-  ])("the source's message %s is shown as text", async (sent, shown) => {
+    ["<Error><Code>AccessDenied</Code><Message>It&apos;s &quot;eu&quot;</Message></Error>", `It's "eu"`],
+    ["<Error><Code>AccessDenied</Code><Message>Not & escaped</Message></Error>", "Not & escaped"],
+    [JSON.stringify({ Code: "AccessDenied", Message: 'The policy "a"' }), 'The policy "a"'],
+  ])("the message in %s is shown as text", async (body, shown) => {
     provider.add(name);
-    const refusal = { status: 403, body: `<Error><Code>AccessDenied</Code><Message>${sent}</Message></Error>` };
+    const refusal = { status: 403, body };
     provider.intercept = ({ bucket }) => (bucket === name ? refusal : undefined);
     expect((await importPartly(provider, cask)).output).toContain(`AccessDenied (${shown})`);
   });
