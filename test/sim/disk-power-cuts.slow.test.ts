@@ -1,4 +1,4 @@
-import { IS_LONG_RUN } from "../support/long-run.ts";
+import { IS_LONG_RUN, nightly } from "../support/long-run.ts";
 import { crashAtRandomCalls, filesOnly } from "../support/sim/crashes.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { pieceFiles } from "../support/sim/pieces.ts";
@@ -58,7 +58,7 @@ describe("power cuts at random calls", () => {
     expect(found).toBeGreaterThan(0);
   }, 60_000);
 
-  test.each([
+  nightly(test).each([
     ["syncs of files", (what: string) => what === "file", /is partial/],
     ["syncs of folders", (what: string) => what === "folder", /is lost|and exists/],
     ["all syncs", () => true, /is partial|is lost|and exists/],
@@ -70,7 +70,7 @@ describe("power cuts at random calls", () => {
     throw new Error("not found");
   });
 
-  test("have the same result for the same seed", async () => {
+  nightly(test)("have the same result for the same seed", async () => {
     expect(await crashAtRandomCalls(17)).toEqual(await crashAtRandomCalls(17));
   });
 });

@@ -1,3 +1,4 @@
+import { nightly } from "../support/long-run.ts";
 import { operationsWithoutEffect } from "../support/sim/races/effects.ts";
 import { runRaces } from "../support/sim/races/run-races.ts";
 
@@ -36,7 +37,7 @@ test(
   TIMEOUT_MS,
 );
 
-test(
+nightly(test)(
   "one seed of the judge for races gives the same history each time",
   async () => {
     const run = () => runRaces(2, { pair: "PostObject+CopyObject:onto-itself", racesCount: 2 });
@@ -47,7 +48,7 @@ test(
   TIMEOUT_MS,
 );
 
-test(
+nightly(test)(
   "the judge for races sees the effect of each operation, except of those that repeat what is there",
   async () => {
     expect(await operationsWithoutEffect()).toEqual([

@@ -1,5 +1,5 @@
 import { ALL_NODES } from "../../src/peer/protocol.ts";
-import { firstOrAll } from "../support/long-run.ts";
+import { firstOrAll, nightly } from "../support/long-run.ts";
 import { runSeed } from "../support/sim/run-seed.ts";
 
 // Thousands of errors are expected, and their stack traces would take much of the time.
@@ -24,7 +24,7 @@ test.each(firstOrAll(2, [1, 2, 3]))(
 );
 
 // 7 is for blobs, 8 for named files.
-test.each(firstOrAll(1, [7, 8]))(
+nightly(test).each([7, 8])(
   "seed %i always replays the same history, and the next one has another",
   async (seed) => {
     const first = await runSeed({ seed, blobs: 40 });

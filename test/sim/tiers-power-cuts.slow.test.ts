@@ -1,5 +1,6 @@
 import type { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
 import type { FileSystem } from "../../src/storage/fs/file-system.ts";
+import { nightly } from "../support/long-run.ts";
 import { type CrashedStorage, crashAtRandomCalls } from "../support/sim/crashes.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { damageInTiers, openSimTiers } from "../support/sim/sim-tiers.ts";
@@ -52,7 +53,7 @@ describe("power cuts at random calls", () => {
     }
   }, 120_000);
 
-  test.each([
+  nightly(test).each([
     ["syncs of files", (what: string) => what === "file", /is partial|is lost|and exists/],
     ["syncs of folders", (what: string) => what === "folder", /is lost|and exists/],
   ] as const)("reveal within 50 seeds that %s are missing", async (_, isLeftOut, expected) => {

@@ -1,5 +1,6 @@
 import { SystemRandom } from "../../src/core/random.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { nightly } from "../support/long-run.ts";
 import { whyNoLoopDisk } from "../support/storage/loop-disk.ts";
 import { type CutResult, cutPower } from "../support/storage/power-cut.ts";
 
@@ -34,7 +35,7 @@ withPowerToCut.each(TIERS)(
   TIMEOUT_MS,
 );
 
-withPowerToCut.each(TIERS)(
+nightly(withPowerToCut).each(TIERS)(
   "power cuts reveal that fsync calls are missing (%s)",
   async (tiers) => {
     const faults: string[] = [];

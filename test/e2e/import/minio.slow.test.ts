@@ -12,7 +12,7 @@ import { allow, deny, forEverybody, policy } from "../../support/access/policies
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";
 import { Relay, type Relayed } from "../../support/import/relay.ts";
-import { IS_LONG_RUN } from "../../support/long-run.ts";
+import { nightly } from "../../support/long-run.ts";
 import { eventually, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { keyOf, noise, record, versionsOf, Writer } from "../../support/takeover/sample.ts";
@@ -21,8 +21,6 @@ import { CASK, hasMinio, MINIO, ROOT, Server } from "../../support/takeover/serv
 const isPossible = hasMinio();
 if (!isPossible) console.log("imports from MinIO are skipped: minio is not installed");
 const check = isPossible ? test : test.skip;
-/** Leaves a costly case to the nightly run. */
-const checkNightly = (name: string, body: () => Promise<void>) => IS_LONG_RUN && check(name, body);
 jest.setTimeout(240_000);
 
 const ENCRYPTED = { "x-amz-server-side-encryption": "AES256" };
@@ -483,7 +481,7 @@ check("goes on after objects have expired in cask, and names those that the sour
   expect(output).toMatch(/history\/expired .*: it has expired in cask/);
 });
 
-checkNightly(
+nightly(check)(
   "undoes no purged deletion in a bucket with lifecycle rules, although the last run left something out",
   async () => {
     await start({ MINIO_KMS_SECRET_KEY: undefined });
@@ -531,7 +529,7 @@ check("a backup restores what was imported, and a later import brings back nothi
   expect((await restored.send("GET /", "", {}, keyOf("shop"))).code).toBe("InvalidAccessKeyId");
 });
 
-checkNightly("continues listings, also within the versions of an object", async () => {
+nightly(check)("continues listings, also within the versions of an object", async () => {
   await start();
   await fill("docs");
   await fill("history");
@@ -542,7 +540,7 @@ checkNightly("continues listings, also within the versions of an object", async 
   expect((await importFully(minio, cask)).totals).toMatchObject({ listed: 2_020, copied: 2_020, matching: 2_020 });
 });
 
-checkNightly("obeys --rate, shows progress, and exits with 1 for what it can't do", async () => {
+nightly(check)("obeys --rate, shows progress, and exits with 1 for what it can't do", async () => {
   await start();
   await fill("docs");
   await fill("other", "a");
