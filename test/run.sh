@@ -27,8 +27,8 @@ if [ "${1-}" = slow ]; then
   # The ways to install cask take minutes, and need no cores of their own.
   node $heap node_modules/jest/bin/jest.js $nightly --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
   # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
-  paced='test/e2e/(node/rolling-restart|placement/placement)[.]'
-  jest --runInBand $nightly -- "$paced"
+  paced='test/e2e/(node/rolling-restart|placement/placement)[.]nightly[.]'
+  [ "${LONG_RUN-}" != 1 ] || jest --runInBand -- "$paced"
   # Many of these wait for timers of real nodes, so three files share two cores.
   exec jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts $nightly \
     --testPathIgnorePatterns="test/e2e/deploy/package|$paced" -- "test/e2e/.*$slow"

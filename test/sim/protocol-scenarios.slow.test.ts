@@ -1,3 +1,4 @@
+import { firstOrAll } from "../support/long-run.ts";
 import { runWithDrains } from "../support/sim/protocol/drains.ts";
 import { runSchedule } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
@@ -9,11 +10,11 @@ test.each(Object.keys(STAGED) as (keyof typeof STAGED)[])("%s", async (name) => 
 });
 
 // protocol.slow.test.ts runs more.
-test.each([1, 2])("each name is linearizable under the faults of seed %i", async (seed) => {
+test.each(firstOrAll(1, [1, 2]))("each name is linearizable under the faults of seed %i", async (seed) => {
   expect((await runSchedule(seed)).problem).toBeNull();
 });
 
-test.each([1, 2])("drained voters can be destroyed without loss or outage (seed %i)", async (seed) => {
+test.each(firstOrAll(1, [1, 2]))("drained voters can be destroyed without loss or outage (seed %i)", async (seed) => {
   expect((await runWithDrains(seed)).problem).toBeNull();
 });
 

@@ -14,7 +14,7 @@ test.each(firstOrAll(2, [1, 4, 2, 3, 5, 6]))(
   180_000,
 );
 
-test.each(firstOrAll(2, [1, 2, 3]))(
+test.each(firstOrAll(1, [1, 2, 3]))(
   "the same holds with a replica on every node and a write quorum of %i",
   async (writeQuorum) => {
     const settings = { replication: ALL_NODES, maxReplication: ALL_NODES, writeQuorum };

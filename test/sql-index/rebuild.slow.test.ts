@@ -3,7 +3,7 @@ import { DatabaseSync } from "node:sqlite";
 import * as S3 from "@aws-sdk/client-s3";
 import { listOf } from "../conformance/steps.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
-import { firstOrAll } from "../support/long-run.ts";
+import { firstOrAll, IS_LONG_RUN } from "../support/long-run.ts";
 import { AS_OPERATOR, DiskNodes } from "../support/processes/disk-nodes.ts";
 import type { RunQuery } from "../support/processes/index-queries.ts";
 import { PostgresServer, whyNoPostgres } from "../support/processes/postgres.ts";
@@ -11,7 +11,7 @@ import { eventually } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { s3ClientFor } from "../support/s3/s3-client.ts";
 
-const ROUNDS = 10;
+const ROUNDS = IS_LONG_RUN ? 10 : 3;
 const OPERATIONS_PER_ROUND = 12;
 const BUCKETS = ["plain", "versioned", "switching"];
 const MASTER_KEY = Buffer.alloc(32, 7).toString("base64");

@@ -1,5 +1,6 @@
 import { SystemRandom } from "../../src/core/random.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
+import { IS_LONG_RUN } from "../support/long-run.ts";
 import { allPoints, type Point, tryPoint, whyNoSweep } from "../support/storage/crash-sweep.ts";
 
 /**
@@ -8,7 +9,7 @@ import { allPoints, type Point, tryPoint, whyNoSweep } from "../support/storage/
  */
 const seed = Number(process.env["SEED"] ?? Math.floor(new SystemRandom().next() * 2 ** 32));
 const TIERS = ["files", "segments"] as const;
-const POINTS_COUNT = 32;
+const POINTS_COUNT = IS_LONG_RUN ? 32 : 12;
 const AT_ONCE_COUNT = 2;
 const KINDS: ReadonlyArray<Point["how"]> = ["signal=KILL", "error=EIO", "error=ENOSPC"];
 /**

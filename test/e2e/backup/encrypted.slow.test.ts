@@ -7,6 +7,7 @@ import { buffer } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
 import { clientOf, untilSaved } from "../../support/backup/offsite.ts";
+import { nightly } from "../../support/long-run.ts";
 import { buildRelease, whyNoRelease } from "../../support/processes/old-release.ts";
 import { INHERITED } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -126,7 +127,7 @@ describe("an encrypted folder", () => {
     },
   );
 
-  testUnless(whyNoRelease("0.7.0"))("is refused and left unchanged by 0.7.0", async () => {
+  nightly(testUnless(whyNoRelease("0.7.0")))("is refused and left unchanged by 0.7.0", async () => {
     const release = await folders.make();
     buildRelease("0.7.0", release);
     const before = hashesOfFiles();

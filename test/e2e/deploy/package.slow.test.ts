@@ -4,7 +4,7 @@ import { cp, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
-import { firstOrAll } from "../../support/long-run.ts";
+import { firstOrAll, nightly } from "../../support/long-run.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -121,7 +121,7 @@ describe.each(firstOrAll(1, SOURCES))("installed from %s", (_name, source) => {
   });
 });
 
-test("the steps of the Dockerfile make a node that passes its health check", async () => {
+nightly(test)("the steps of the Dockerfile make a node that passes its health check", async () => {
   const dockerfile = await read("Dockerfile");
   const roots: Record<string, string> = {};
   let root = "";

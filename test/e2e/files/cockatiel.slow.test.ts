@@ -2,6 +2,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { cp, rm } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { nightly } from "../../support/long-run.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { Namespaces, whyNoNamespaces } from "../../support/processes/namespaces.ts";
 import { eventually, NodeProcess, ProcessCluster, SECRET, until } from "../../support/processes/processes.ts";
@@ -214,7 +215,7 @@ describe("three new nodes", () => {
 
 const reason = whyNoNamespaces();
 if (reason) console.warn(`skipped the tests of partitions: ${reason}`);
-(reason ? describe.skip : describe)("three hosts", () => {
+nightly(reason ? describe.skip : describe)("three hosts", () => {
   const folders = new TemporaryFolders();
   let spaces: Namespaces;
   beforeAll(async () => {

@@ -10,6 +10,7 @@ import {
   type S3Client,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
+import { IS_LONG_RUN } from "../../support/long-run.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { ProcessCluster } from "../../support/processes/processes.ts";
 import { codeOf, s3ClientFor } from "../../support/s3/s3-client.ts";
@@ -41,7 +42,7 @@ async function read(i: number, Key: string): Promise<string> {
 }
 
 test("every node shows at once what another one stored, replaced and deleted", async () => {
-  for (let i = 0; i < 100; i++) {
+  for (let i = 0; i < (IS_LONG_RUN ? 100 : 12); i++) {
     const Key = `key/${i % 10}`;
     await client(i).send(new PutObjectCommand({ Bucket, Key, Body: `${i}` }));
     expect(await read(i + 1, Key)).toBe(`${i}`);
@@ -74,7 +75,7 @@ test("the parts of an upload may arrive through different nodes", async () => {
 }, 60_000);
 
 test("of 20 clients that create one object through three nodes, one wins each time", async () => {
-  for (let round = 0; round < 200; round++) {
+  for (let round = 0; round < (IS_LONG_RUN ? 200 : 10); round++) {
     const Key = `race/${round}`;
     const create = (i: number) =>
       codeOf(client(i).send(new PutObjectCommand({ Bucket, Key, Body: `${i}`, IfNoneMatch: "*" })));

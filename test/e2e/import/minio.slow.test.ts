@@ -152,7 +152,7 @@ check("reports deleted objects, buckets, users and policies, and deletes them on
   await expectSame();
 });
 
-check("undoes nothing that clients did in cask, even after their deletions are purged", async () => {
+nightly(check)("undoes nothing that clients did in cask, even after their deletions are purged", async () => {
   await start();
   await fill("docs", "SHA1", "changed", "deleted", "tagged", "tagged-and-gone");
   await fill("history", "destroyed", "hidden");
@@ -267,7 +267,7 @@ check("imports no users that could reach another server's bucket of the same nam
   expect(await statusOf("/docs/a", "shop")).toBe(403);
 });
 
-check.each(["between two runs", "during the download"])(
+nightly(check).each(["between two runs", "during the download"])(
   "keeps a deleted object deleted, although a rule removes its delete marker %s",
   async (moment) => {
     await start();

@@ -18,7 +18,7 @@ function runCampaign(args: string[]): Promise<string | null> {
 }
 
 (reason ? test.skip : test).each(
-  firstOrAll(2, [
+  firstOrAll(1, [
     { topology: "three-nodes", seed: "3" },
     { topology: "one-drive", seed: "1" },
     { topology: "four-drives", seed: "2" },

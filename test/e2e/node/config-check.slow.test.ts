@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { checkConfig } from "../../../src/cli/check-config.ts";
 import type { Terminal } from "../../../src/cli/terminal.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { IS_LONG_RUN } from "../../support/long-run.ts";
+import { firstOrAll, IS_LONG_RUN } from "../../support/long-run.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -100,7 +100,7 @@ async function start(command: string[], env: Variables): Promise<Outcome> {
   }
 }
 
-test.each(["node", "start FOLDER/drive1", "server FOLDER/drive1", "server FOLDER/drive{1...2}"])(
+test.each(firstOrAll(2, ["node", "server FOLDER/drive{1...2}", "start FOLDER/drive1", "server FOLDER/drive1"]))(
   "`cask config check` predicts the settings or the refusal of: %s",
   async (line) => {
     const agrees = async (chosen: Variables[]) => {

@@ -2,6 +2,7 @@ import { mkdtemp, readdir, rm } from "node:fs/promises";
 import { request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { nightly } from "../../support/long-run.ts";
 import {
   fetchFile,
   NodeProcess,
@@ -76,32 +77,35 @@ test("a process with the UUID of a live node exits with code 3 and the reason, a
   expect((await cluster.node(1).status()).node.writeable).toBe(true);
 });
 
-test("POST /join/ adds a node to a running cluster, as a form or as JSON, and requires the secret", async () => {
-  cluster = await ProcessCluster.prepare(3, { CASK_NEIGHBORS: "", CASK_REPLICATION: "3" });
-  for (const node of cluster.nodes) node.start();
-  const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-  for (const node of cluster.nodes)
-    await until("the node listens", async () => (await fetch(`${node.url}/healthz`)).ok);
-  const join = (url: string, secret: string) =>
-    fetch(`${first.url}/join/`, { method: "POST", body: new URLSearchParams({ url, secret }) });
-  expect((await join(second.url, "wrong secret")).status).toBe(403);
-  expect((await join("no url", SECRET)).status).toBe(400);
-  expect((await join("http://127.0.0.1:1", SECRET)).status).toBe(503);
-  expect((await join(first.url, SECRET)).status).toBe(400);
-  const joined = await join(second.url, SECRET);
-  expect(joined.status).toBe(200);
-  expect(await joined.text()).toBe(`joined ${second.url}\n`);
-  const byJson = await fetch(`${third.url}/join/`, {
-    method: "POST",
-    headers: { "content-type": "application/json", "x-cask-cluster-secret": SECRET },
-    body: JSON.stringify({ url: first.url }),
-  });
-  expect(byJson.status).toBe(200);
-  await cluster.untilMet();
-  expect(await post(third, Buffer.from("in three copies"))).toMatchObject({ success: true, copies: 3 });
-});
+nightly(test)(
+  "POST /join/ adds a node to a running cluster, as a form or as JSON, and requires the secret",
+  async () => {
+    cluster = await ProcessCluster.prepare(3, { CASK_NEIGHBORS: "", CASK_REPLICATION: "3" });
+    for (const node of cluster.nodes) node.start();
+    const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+    for (const node of cluster.nodes)
+      await until("the node listens", async () => (await fetch(`${node.url}/healthz`)).ok);
+    const join = (url: string, secret: string) =>
+      fetch(`${first.url}/join/`, { method: "POST", body: new URLSearchParams({ url, secret }) });
+    expect((await join(second.url, "wrong secret")).status).toBe(403);
+    expect((await join("no url", SECRET)).status).toBe(400);
+    expect((await join("http://127.0.0.1:1", SECRET)).status).toBe(503);
+    expect((await join(first.url, SECRET)).status).toBe(400);
+    const joined = await join(second.url, SECRET);
+    expect(joined.status).toBe(200);
+    expect(await joined.text()).toBe(`joined ${second.url}\n`);
+    const byJson = await fetch(`${third.url}/join/`, {
+      method: "POST",
+      headers: { "content-type": "application/json", "x-cask-cluster-secret": SECRET },
+      body: JSON.stringify({ url: first.url }),
+    });
+    expect(byJson.status).toBe(200);
+    await cluster.untilMet();
+    expect(await post(third, Buffer.from("in three copies"))).toMatchObject({ success: true, copies: 3 });
+  },
+);
 
-test("an operator can remove a dead member, but not a live one", async () => {
+nightly(test)("an operator can remove a dead member, but not a live one", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "1" });
   const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
   const forget = (node: NodeProcess, uuid: string) =>

@@ -4,6 +4,7 @@ import { readFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
+import { nightly } from "../../support/long-run.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -70,13 +71,17 @@ class Probe extends Cask {
   }
 }
 
-test("cask start reports a node that ends, and the others continue", async () => {
-  const { child, notes, nodes } = await start(["--nodes", "2"]);
-  const children = await readFile(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
-  process.kill(Number(children.trim().split(" ").at(-1)), "SIGKILL");
-  await until("the end is reported", async () => notes().includes("To start the node again"));
-  expect(notes()).toContain(`The node at ${nodes[1]?.url} ended`);
-  expect((await fetch(`${nodes[0]?.url}/healthz`)).status).toBe(200);
-  child.kill("SIGTERM");
-  expect((await once(child, "exit"))[0]).toBe(0);
-}, 120_000);
+nightly(test)(
+  "cask start reports a node that ends, and the others continue",
+  async () => {
+    const { child, notes, nodes } = await start(["--nodes", "2"]);
+    const children = await readFile(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
+    process.kill(Number(children.trim().split(" ").at(-1)), "SIGKILL");
+    await until("the end is reported", async () => notes().includes("To start the node again"));
+    expect(notes()).toContain(`The node at ${nodes[1]?.url} ended`);
+    expect((await fetch(`${nodes[0]?.url}/healthz`)).status).toBe(200);
+    child.kill("SIGTERM");
+    expect((await once(child, "exit"))[0]).toBe(0);
+  },
+  120_000,
+);

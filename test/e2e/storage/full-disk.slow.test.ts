@@ -1,5 +1,6 @@
 import { appendFile, chmod, mkdir, rm, statfs, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { firstOrAll, nightly } from "../../support/long-run.ts";
 import { fetchFile, ProcessCluster, post, SECRET, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { makeImage, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
@@ -22,7 +23,7 @@ async function fill(file: string): Promise<void> {
   }
 }
 
-(reason ? test.skip : test).each(["kill", "stop"] as const)(
+(reason ? test.skip : test).each(firstOrAll(1, ["kill", "stop"] as const))(
   "a node starts on a full disk after a %s, and serves its blobs and files",
   async (end) => {
     const folder = await folders.make();
@@ -58,7 +59,7 @@ async function fill(file: string): Promise<void> {
   60_000,
 );
 
-(reason ? test.skip : test)(
+nightly(reason ? test.skip : test)(
   "a node whose disk has free bytes but no free inodes says so, and recovers",
   async () => {
     const folder = await folders.make();

@@ -14,6 +14,7 @@ import { startNode } from "../../../src/node/start-node.ts";
 import { allow, deny, policy } from "../../support/access/policies.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { spyLog } from "../../support/fakes/stub.ts";
+import { nightly } from "../../support/long-run.ts";
 import { Authority } from "../../support/processes/certificates.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
@@ -125,7 +126,7 @@ check("a backup restores version ids and MinIO's behaviour, and exports the uplo
   await expectMinioCompat(second);
 });
 
-check("drives that are added later serve everything without the first one", async () => {
+nightly(check)("drives that are added later serve everything without the first one", async () => {
   await (await Server.start(CASK, volume)).stop();
   const added = [await folders.make(), await folders.make()];
   const grown = await Server.start(CASK, volume, {}, ...added);
@@ -138,7 +139,7 @@ check("drives that are added later serve everything without the first one", asyn
   await expectMinioCompat(rest);
 });
 
-check("a metadata rebuild keeps the ids and the order of imported versions", async () => {
+nightly(check)("a metadata rebuild keeps the ids and the order of imported versions", async () => {
   const first = await Server.start(CASK, volume);
   const before = await versionsOf(first, "history");
   await first.stop();
@@ -205,7 +206,7 @@ check("a MinIO that writes during the copy stops the start, and the outdated cop
   expect(fs.existsSync(at(".cask/notes.txt"))).toBe(true);
 });
 
-check("in a pod, the copy waits if MinIO has just written to the volume", async () => {
+nightly(check)("in a pod, the copy waits if MinIO has just written to the volume", async () => {
   const cask = await Server.launch(CASK, volume, { KUBERNETES_SERVICE_HOST: "127.0.0.1" });
   await until("it says why it waits", async () => cask.output.includes("strategy: Recreate"), 60_000);
   expect(fs.existsSync(at(".cask"))).toBe(false);
@@ -213,7 +214,7 @@ check("in a pod, the copy waits if MinIO has just written to the volume", async 
   expect(await cask.exited).toBe(0);
 });
 
-check("the status reports a MinIO that runs after the takeover, until its files are moved away", async () => {
+nightly(check)("the status reports a MinIO that runs after the takeover, until its files are moved away", async () => {
   const cask = await Server.start(CASK, volume, { CASK_DISK_BACKEND_ROOT: join(dirname(volume), "elsewhere") });
   const isReported = async () => (await cask.cask("status").catch((end) => end)).stdout.includes("MinIO has run on");
   expect(await isReported()).toBe(false);
@@ -257,7 +258,7 @@ check.each([
   expect(fs.existsSync(at(".cask"))).toBe(false);
 });
 
-check("a copy on another disk is not made again while that disk is missing", async () => {
+nightly(check)("a copy on another disk is not made again while that disk is missing", async () => {
   const env = { CASK_DISK_BACKEND_ROOT: await newFolder() };
   expect(await statusOf(await Server.start(CASK, volume, env), "/docs/SHA1")).toBe(200);
   await Server.stopAll();
