@@ -8,7 +8,8 @@ test("the source code respects its layers", () => {
 
 test("docs/architecture.md names only files and folders that exist", () => {
   const text = readFileSync("docs/architecture.md", "utf8");
-  const names = [...text.matchAll(/`([\w./-]+\/[\w.-]*)`/g)].map((match) => match[1] as string);
+  // What begins with a slash is a route.
+  const names = [...text.matchAll(/`(?!\/)([\w./-]+\/[\w.-]*)`/g)].map((match) => match[1] as string);
   expect(names.length).toBeGreaterThan(20);
   expect(names.filter((name) => !existsSync(name) && !existsSync(`src/${name}`))).toEqual([]);
 });
