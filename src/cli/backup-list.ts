@@ -40,7 +40,7 @@ export async function runList(terminal: Terminal, from: string, options: ListCom
 
 async function showPoints(terminal: Terminal, target: Target, prefix: string): Promise<void> {
   const columns = (...cells: (string | number)[]) => cells.map((cell) => String(cell).padStart(COLUMN_CHARS)).join(" ");
-  const titles = columns("OBJECTS", "SIZE", "BLOBS", "ADDED", "OVERWRITTEN", "REMOVED");
+  const titles = columns("FILES", "SIZE", "BLOBS", "ADDED", "OVERWRITTEN", "REMOVED");
   let lastCluster: string | undefined;
   for await (const point of listRestorePoints(target, { prefix, onDamaged: problemsTo(terminal) })) {
     const { cluster, files, bytes, blobs, added, overwritten, removed } = point;
@@ -156,7 +156,7 @@ async function showSnapshots(terminal: Terminal, target: Target): Promise<void> 
       changes_until ? `changes until ${changes_until}` : "",
     ],
   );
-  await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "OBJECTS", "SIZE", "BLOBS", "", "", ""], ...rows]));
+  await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", "", ""], ...rows]));
 }
 
 /** Returns until when each snapshot has changes, by its name. A blob list counts for the last snapshot that lacks it. */

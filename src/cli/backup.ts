@@ -104,7 +104,7 @@ async function saveAndRemove(
   );
   const { snapshot, files, old, blobs, sent, sentBytes, problems, unverified } = result;
   const versions = old ? ` (noncurrent versions and delete markers: ${formatNumber(old)})` : "";
-  const what = `${formatCount(files, "object")}${versions} and ${formatCount(blobs, "blob")}`;
+  const what = `${formatCount(files, "file")}${versions} and ${formatCount(blobs, "blob")}`;
   const lines = [`${snapshot}: saved ${what}; sent ${formatCount(sent, "new content")}, ${formatBytes(sentBytes)}`];
   if (problems > 0) lines.push(`NOT saved, because their bytes could not be read: ${problems} (see above)`);
   if (unverified) {

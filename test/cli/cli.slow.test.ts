@@ -64,7 +64,7 @@ test("prints a link that reads a file without an access key, and says when it ex
       (await cask(args, { env: { ...env, CASK_TOKEN } })).error;
     expect(await Promise.all([errorOf("", "ls", "docs"), errorOf("wrong", "ls"), errorOf("", "purge")])).toEqual([
       "cask: CASK_TOKEN is not set: set it to the secret of an access key with the right to read in docs\n",
-      expect.stringContaining("knows no access key with the secret in CASK_TOKEN"),
+      expect.stringContaining("the secret in CASK_TOKEN or --token matches no access key"),
       expect.stringMatching(/CASK_CLUSTER_SECRET.*CASK_TOKEN is not set/),
     ]);
     expect(await cask(["share", "docs/none"], { env })).toMatchObject({
@@ -188,7 +188,7 @@ test("saves all files, verifies the backup, and restores deleted ones", async ()
   const saved = await cask(["backup", "backups", "--keep", "7d,4w", "--rate", "10"], { env });
   expect(saved).toMatchObject({
     code: 0,
-    out: expect.stringMatching(/^20\S+Z: saved \d+ objects and \d+ blobs?; sent /),
+    out: expect.stringMatching(/^20\S+Z: saved \d+ files and \d+ blobs?; sent /),
   });
   expect(saved.error).toMatch(
     /^\S+backups has no snapshots yet: .*\nremoved 0 old snapshots and 0 contents, kept 1 snapshot\n$/,

@@ -115,7 +115,7 @@ test.each([
 
 describe("backup", () => {
   const RESULT = { snapshot: "S", files: 1, blobs: 2, sent: 3, sentBytes: 4, problems: 0, shrunk: false };
-  const SAVED = "S: saved 1 object and 2 blobs; sent 3 new contents, 4 bytes";
+  const SAVED = "S: saved 1 file and 2 blobs; sent 3 new contents, 4 bytes";
   beforeEach(() => void jest.mocked(backUp).mockResolvedValue(RESULT));
 
   test.each([

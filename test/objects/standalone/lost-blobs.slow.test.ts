@@ -105,7 +105,7 @@ describe("on one node", () => {
       await nodes.run(`rm ${key}`);
       await expectNoLoss();
       await fetch(`${nodes.urls[0]}/file/${key}/?lift`, { method: "DELETE", headers: AS_OPERATOR });
-      expect(await nodes.run(`backup ${target}`)).toMatch(/^\S+ saved 0 objects and 2 blobs/);
+      expect(await nodes.run(`backup ${target}`)).toMatch(/^\S+ saved 0 files and 2 blobs/);
       await expectNoLoss();
     });
   });
@@ -142,7 +142,7 @@ describe("on one node", () => {
     const last = snapshots().at(-1) as string;
     writeFileSync(last, readFileSync(last).subarray(0, -10));
     await nodes.loseWithoutTrace(key);
-    expect(await nodes.run(`backup ${target}`)).toContain("saved 0 objects and 3 blobs");
+    expect(await nodes.run(`backup ${target}`)).toContain("saved 0 files and 3 blobs");
   });
 
   test("a restore fails if a lost blob was never saved", async () => {
@@ -190,7 +190,7 @@ test("all nodes report a loss, and it is neither certain nor accepted while one 
   for (const node of [0, 1, 2]) await eventually(() => expectLost(node));
 
   await nodes.stop([2]);
-  expect(await nodes.run(`backup ${target} --accept-loss`)).toContain("saved 0 objects and 3 blobs");
+  expect(await nodes.run(`backup ${target} --accept-loss`)).toContain("saved 0 files and 3 blobs");
   expect(await nodes.run("lost")).toContain(`unavailable  ${key}`);
   await nodes.run(`restore ${target} ${key}`);
   expect(await read()).toBe(CONTENT);
