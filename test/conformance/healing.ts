@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { PUT_HEDGE_MS } from "../../src/blobs/replicate.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
+import { firstOrAll } from "../support/long-run.ts";
 import { whilePaused } from "../support/processes/paused-workers.ts";
 import { fetchFile, type NodeProcess, type ProcessCluster, post, until } from "../support/processes/processes.ts";
 import { DAMAGES_OF_REPLICAS, type Damage } from "../support/storage/damages.ts";
@@ -49,7 +50,7 @@ export function healsDamage(made: () => HealingCluster): void {
   const damageAt = (node: NodeProcess, key: Key, damage: Damage | undefined, other = key) =>
     damage?.(made().copyOf(node, key), made().copyOf(node, other));
 
-  test.each([1, 2])(
+  test.each(firstOrAll(1, [2, 1]))(
     "the scrub repairs every kind of damage on %i of three replicas, and moves corrupt ones to quarantine",
     async (times) => {
       const damaged: Array<{ kind: string; key: Key; nodes: NodeProcess[]; vanished: boolean }> = [];

@@ -76,7 +76,7 @@ describe.each(RATES)("repair at %s/s sends little more than the minimum", (rate)
   const ALL = [0, 1, 2, 3, 4, 5, 6, 7];
 
   describe.each(firstOrAll(1, [1, 2, 3, 4, 5]))("with seed %i", (seed) => {
-    test.each([3, 8])("to a new drive among %i", async (nodes) => {
+    test.each(firstOrAll(1, [3, 8]))("to a new drive among %i", async (nodes) => {
       const site = new BlobSite({ seed, nodes, variables });
       site.start(...ALL.slice(0, nodes));
       await site.store(IS_LONG_RUN ? 2_000 : 800, BLOB_BYTES);

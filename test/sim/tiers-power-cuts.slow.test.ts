@@ -1,6 +1,6 @@
 import type { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
 import type { FileSystem } from "../../src/storage/fs/file-system.ts";
-import { nightly } from "../support/long-run.ts";
+import { IS_LONG_RUN, nightly } from "../support/long-run.ts";
 import { type CrashedStorage, crashAtRandomCalls } from "../support/sim/crashes.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { damageInTiers, openSimTiers } from "../support/sim/sim-tiers.ts";
@@ -8,7 +8,7 @@ import { fetchBlob } from "../support/storage/store-blob.ts";
 
 /** `SIM_SEED=n npx jest test/sim/tiers-power-cuts` replays one. */
 const only = process.env["SIM_SEED"];
-const SEEDS = only === undefined ? Array.from({ length: 400 }, (_, i) => i + 1) : [Number(only)];
+const SEEDS = only === undefined ? Array.from({ length: IS_LONG_RUN ? 400 : 150 }, (_, i) => i + 1) : [Number(only)];
 
 /**
  * Blobs of up to 9,000 bytes: most are in segments, which soon are full, and the largest are files.
@@ -47,7 +47,7 @@ describe("power cuts at random calls", () => {
     );
     expect(faults).toEqual([]);
     if (only === undefined) {
-      expect(acknowledged).toBeGreaterThan(2_000);
+      expect(acknowledged).toBeGreaterThan(5 * SEEDS.length);
       const calls = ["write segments", "datasync segments", "open segments", "read segments"];
       expect([...endedIn]).toEqual(expect.arrayContaining(calls));
     }

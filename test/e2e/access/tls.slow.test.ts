@@ -5,6 +5,7 @@ import { createServer, request } from "node:https";
 import { join, resolve } from "node:path";
 import { connect } from "node:tls";
 import { parseEnv } from "node:util";
+import { nightly } from "../../support/long-run.ts";
 import { Authority, type CertificateFiles } from "../../support/processes/certificates.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import {
@@ -174,7 +175,7 @@ testThePage(
   90_000,
 );
 
-testThePage(
+nightly(testThePage)(
   "a running cluster changes to TLS with the settings of docs/plain-nodes.md",
   async () => {
     const folder = await folders.make();

@@ -11,6 +11,7 @@ import {
   succeeding,
   untilNotice,
 } from "../../support/backup/operator-shell.ts";
+import { nightly } from "../../support/long-run.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { CASK, ROOT, Server } from "../../support/takeover/server.ts";
@@ -137,36 +138,39 @@ test("the advice after a mass deletion and the loss of all disks brings back obj
   await untilSaved(replacement);
 });
 
-test("the advice after a mass deletion, and after a rollback of the disks, brings back the objects", async () => {
-  const first = await startWithBackup("data");
-  await first.send("PUT /docs");
-  for (const name of "abc") await first.send(`PUT /docs/${name}`, name);
-  await untilSaved(first);
-  await succeeding(first, `cask backup ${target}`);
-  for (const name of "ab") await first.send(`DELETE /docs/${name}`);
-  expect(await succeeding(first, `cask backup ${target}`)).toContain('If they were lost, run "cask restore"');
-  const loss = await untilNotice(first, /continuous backup .* lacks many objects/);
-  const restore = commandIn(loss, "cask restore");
-  for (const options of offeredIn((await inShell(first, restore)).output)) {
-    await succeeding(first, `${restore} ${options}`);
-  }
-  expect(await statusOf(first, "GET /docs/a")).toBe(200);
-  await succeeding(first, commandIn(loss, "cask backup"));
-  await untilNoProblem(first);
+nightly(test)(
+  "the advice after a mass deletion, and after a rollback of the disks, brings back the objects",
+  async () => {
+    const first = await startWithBackup("data");
+    await first.send("PUT /docs");
+    for (const name of "abc") await first.send(`PUT /docs/${name}`, name);
+    await untilSaved(first);
+    await succeeding(first, `cask backup ${target}`);
+    for (const name of "ab") await first.send(`DELETE /docs/${name}`);
+    expect(await succeeding(first, `cask backup ${target}`)).toContain('If they were lost, run "cask restore"');
+    const loss = await untilNotice(first, /continuous backup .* lacks many objects/);
+    const restore = commandIn(loss, "cask restore");
+    for (const options of offeredIn((await inShell(first, restore)).output)) {
+      await succeeding(first, `${restore} ${options}`);
+    }
+    expect(await statusOf(first, "GET /docs/a")).toBe(200);
+    await succeeding(first, commandIn(loss, "cask backup"));
+    await untilNoProblem(first);
 
-  await first.stop();
-  cpSync(join(folder, "data"), join(folder, "copy"), { recursive: true });
-  const second = await startWithBackup("data");
-  await second.send("PUT /docs/later", "later");
-  await untilSaved(second);
-  await second.stop();
-  const rolledBack = await startWithBackup("copy");
-  const rollback = await untilNotice(rolledBack, /put back from a copy/);
-  await succeeding(rolledBack, `cask restore ${target} ${/--snapshot \S+ --at \S+Z/.exec(rollback)?.[0]}`);
-  expect(await statusOf(rolledBack, "GET /docs/later")).toBe(200);
-  await succeeding(rolledBack, commandIn(rollback, "cask backup"));
-  await untilNoProblem(rolledBack);
-});
+    await first.stop();
+    cpSync(join(folder, "data"), join(folder, "copy"), { recursive: true });
+    const second = await startWithBackup("data");
+    await second.send("PUT /docs/later", "later");
+    await untilSaved(second);
+    await second.stop();
+    const rolledBack = await startWithBackup("copy");
+    const rollback = await untilNotice(rolledBack, /put back from a copy/);
+    await succeeding(rolledBack, `cask restore ${target} ${/--snapshot \S+ --at \S+Z/.exec(rollback)?.[0]}`);
+    expect(await statusOf(rolledBack, "GET /docs/later")).toBe(200);
+    await succeeding(rolledBack, commandIn(rollback, "cask backup"));
+    await untilNoProblem(rolledBack);
+  },
+);
 
 test("the advice of a restore gets what it has left out", async () => {
   const server = await Server.start(CASK, join(folder, "data"));
@@ -225,53 +229,56 @@ test("the advice about lost data brings it back, and that about a failing job en
   expect((await inShell(server, "cask status")).output).not.toContain("--every never");
 });
 
-test("the advice for an S3 target sends it no plaintext under any address, and replaces a lost cluster", async () => {
-  const [offsite, elsewhere] = await Promise.all([
-    Server.start(CASK, join(folder, "offsite")),
-    Server.start(CASK, join(folder, "elsewhere")),
-  ]);
-  for (const each of [offsite, elsewhere]) await each.send("PUT /backups");
-  const awsVariables = { ...CREDENTIALS, AWS_ENDPOINT_URL: offsite.url };
-  const settings = { ...awsVariables, ...PASSWORD, CASK_BACKUP: "s3://backups/cask every=1s" };
-  const server = await Server.start(CASK, join(folder, "data"), settings);
-  await server.send("PUT /docs");
-  await server.send("PUT /docs/a", "a");
-  await untilSaved(server);
+nightly(test)(
+  "the advice for an S3 target sends it no plaintext under any address, and replaces a lost cluster",
+  async () => {
+    const [offsite, elsewhere] = await Promise.all([
+      Server.start(CASK, join(folder, "offsite")),
+      Server.start(CASK, join(folder, "elsewhere")),
+    ]);
+    for (const each of [offsite, elsewhere]) await each.send("PUT /backups");
+    const awsVariables = { ...CREDENTIALS, AWS_ENDPOINT_URL: offsite.url };
+    const settings = { ...awsVariables, ...PASSWORD, CASK_BACKUP: "s3://backups/cask every=1s" };
+    const server = await Server.start(CASK, join(folder, "data"), settings);
+    await server.send("PUT /docs");
+    await server.send("PUT /docs/a", "a");
+    await untilSaved(server);
 
-  const toAlias = `cask backup s3://backups/cask/ --endpoint ${offsite.url.replace("127.0.0.1", "localhost")}/`;
-  const toElsewhere = `AWS_ENDPOINT_URL=${elsewhere.url} cask backup s3://backups/cask`;
-  expect(await inShell(server, toAlias, CREDENTIALS)).toEqual({
-    code: 1,
-    output: expect.stringContaining("is encrypted: give its password"),
-  });
-  expect(await succeeding(server, toElsewhere, CREDENTIALS)).toContain("this one is not encrypted");
+    const toAlias = `cask backup s3://backups/cask/ --endpoint ${offsite.url.replace("127.0.0.1", "localhost")}/`;
+    const toElsewhere = `AWS_ENDPOINT_URL=${elsewhere.url} cask backup s3://backups/cask`;
+    expect(await inShell(server, toAlias, CREDENTIALS)).toEqual({
+      code: 1,
+      output: expect.stringContaining("is encrypted: give its password"),
+    });
+    expect(await succeeding(server, toElsewhere, CREDENTIALS)).toContain("this one is not encrypted");
 
-  const storedObjects = async () => (await offsite.s3.listObjectsV2({ Bucket: "backups" })).Contents ?? [];
-  await server.stop();
-  for (const { Key } of await storedObjects()) await offsite.s3.deleteObject({ Bucket: "backups", Key });
-  const restarted = await Server.start(CASK, join(folder, "data"), settings);
-  const gone = await untilNotice(restarted, /snapshots are gone/);
-  expect(gone).toContain("needs the server's CASK_BACKUP_PASSWORD and AWS_ variables");
-  const backup = commandIn(gone, "cask backup");
-  expect(await inShell(restarted, backup)).toEqual({ code: 1, output: expect.stringContaining("AWS_ACCESS_KEY_ID") });
-  for (const command of [backup, toAlias]) {
-    const end = await inShell(restarted, command, awsVariables);
-    expect(end).toEqual({ code: 1, output: expect.stringContaining("cluster encrypts") });
-  }
-  expect(await storedObjects()).toEqual([]);
-  await succeeding(restarted, backup, { ...awsVariables, ...PASSWORD });
-  await untilSaved(restarted);
-  await restarted.stop("SIGKILL");
+    const storedObjects = async () => (await offsite.s3.listObjectsV2({ Bucket: "backups" })).Contents ?? [];
+    await server.stop();
+    for (const { Key } of await storedObjects()) await offsite.s3.deleteObject({ Bucket: "backups", Key });
+    const restarted = await Server.start(CASK, join(folder, "data"), settings);
+    const gone = await untilNotice(restarted, /snapshots are gone/);
+    expect(gone).toContain("needs the server's CASK_BACKUP_PASSWORD and AWS_ variables");
+    const backup = commandIn(gone, "cask backup");
+    expect(await inShell(restarted, backup)).toEqual({ code: 1, output: expect.stringContaining("AWS_ACCESS_KEY_ID") });
+    for (const command of [backup, toAlias]) {
+      const end = await inShell(restarted, command, awsVariables);
+      expect(end).toEqual({ code: 1, output: expect.stringContaining("cluster encrypts") });
+    }
+    expect(await storedObjects()).toEqual([]);
+    await succeeding(restarted, backup, { ...awsVariables, ...PASSWORD });
+    await untilSaved(restarted);
+    await restarted.stop("SIGKILL");
 
-  const variables = { ...CREDENTIALS, ...PASSWORD };
-  const withEndpoint = { ...variables, CASK_BACKUP: `s3://backups/cask endpoint=${offsite.url} every=1s` };
-  const replacement = await Server.start(CASK, join(folder, "new"), withEndpoint);
-  const notice = await untilNotice(replacement, /another cluster/);
-  await succeeding(replacement, commandIn(notice, "cask restore"), variables);
-  expect(await statusOf(replacement, "GET /docs/a")).toBe(200);
-  await succeeding(replacement, commandIn(notice, "cask backup"), variables);
-  await untilSaved(replacement);
-});
+    const variables = { ...CREDENTIALS, ...PASSWORD };
+    const withEndpoint = { ...variables, CASK_BACKUP: `s3://backups/cask endpoint=${offsite.url} every=1s` };
+    const replacement = await Server.start(CASK, join(folder, "new"), withEndpoint);
+    const notice = await untilNotice(replacement, /another cluster/);
+    await succeeding(replacement, commandIn(notice, "cask restore"), variables);
+    expect(await statusOf(replacement, "GET /docs/a")).toBe(200);
+    await succeeding(replacement, commandIn(notice, "cask backup"), variables);
+    await untilSaved(replacement);
+  },
+);
 
 test("the advice about held pruning lets it go on", async () => {
   const threeDaysAgo = `const now = Date.now; Date.now = () => now() - ${3 * DAY_MS};`;

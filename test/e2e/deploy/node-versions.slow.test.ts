@@ -11,7 +11,7 @@ import { DatabaseSync } from "node:sqlite";
 import { promisify } from "node:util";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { TESTED_NODE_MAJORS } from "../../../src/http/transfer/send-threads.ts";
-import { firstOrAll } from "../../support/long-run.ts";
+import { firstOrAll, nightly } from "../../support/long-run.ts";
 import { INHERITED, ProcessCluster, until } from "../../support/processes/processes.ts";
 import { sourceFiles } from "../../support/rules/source-files.ts";
 import { stressDownloads } from "../../support/send-threads/stress.ts";
@@ -66,27 +66,39 @@ async function cask(program: string, url: string, ...args: string[]): Promise<nu
 for (const version of new Set(firstOrAll(2, [oldest, newest, lowestPin]))) {
   const program = version === process.versions.node ? process.execPath : install(version);
   (program ? describe : describe.skip)(`on Node.js ${version}`, () => {
-    test("a cluster stores, replaces, lists and restores files, also for a node that was down", async () => {
-      const index = join(folder, `${version}.sqlite`);
-      const settings = { CASK_WRITE_QUORUM: "2", CASK_MAX_UPLOAD_SIZE: "1MiB", CASK_INDEX: index };
-      const cluster = await ProcessCluster.prepare(3, settings);
-      try {
-        for (const node of cluster.nodes) Object.assign(node, { program }).start();
-        await cluster.untilComplete();
-        await storeAndFetch(cluster, program as string);
-        await until("the index has the files", async () => namesIn(index) === "a.txt,large");
-        expect(cluster.nodes.flatMap(({ output }) => output.match(/.*(ERR_SQLITE|TypeError).*/g) ?? [])).toEqual([]);
-      } finally {
-        await cluster.stop();
-      }
-    });
+    // Only an old version can lack a feature. A new one can change its internals, which the other tests show.
+    (version === oldest ? test : nightly(test))(
+      "a cluster stores, replaces, lists and restores files, also for a node that was down",
+      async () => {
+        const index = join(folder, `${version}.sqlite`);
+        const settings = { CASK_WRITE_QUORUM: "2", CASK_MAX_UPLOAD_SIZE: "1MiB", CASK_INDEX: index };
+        const cluster = await ProcessCluster.prepare(3, settings);
+        try {
+          for (const node of cluster.nodes) Object.assign(node, { program }).start();
+          await cluster.untilComplete();
+          await storeAndFetch(cluster, program as string);
+          await until("the index has the files", async () => namesIn(index) === "a.txt,large");
+          expect(cluster.nodes.flatMap(({ output }) => output.match(/.*(ERR_SQLITE|TypeError).*/g) ?? [])).toEqual([]);
+        } finally {
+          await cluster.stop();
+        }
+      },
+    );
 
-    test("large downloads have the right bytes, and threads send them only on a listed version", async () => {
-      const result = await stressDownloads({ downloadCount: 500, seed: 2, killEvery: 200, program: program as string });
-      expect(result.faults).toEqual([]);
-      const isListed = process.platform === "linux" && TESTED_NODE_MAJORS.includes(Number.parseInt(version, 10));
-      expect(result.sentBytes > 0).toBe(isListed);
-    });
+    (version === newest ? test : nightly(test))(
+      "large downloads have the right bytes, and threads send them only on a listed version",
+      async () => {
+        const result = await stressDownloads({
+          downloadCount: 500,
+          seed: 2,
+          killEvery: 200,
+          program: program as string,
+        });
+        expect(result.faults).toEqual([]);
+        const isListed = process.platform === "linux" && TESTED_NODE_MAJORS.includes(Number.parseInt(version, 10));
+        expect(result.sentBytes > 0).toBe(isListed);
+      },
+    );
 
     test("`cask put` streams a file, and announces the whole size of one above 4 GiB", async () => {
       const sizes: number[] = [];

@@ -170,7 +170,7 @@ describe("three new nodes", () => {
     expect(await read(at(1), path)).toBe(404);
   });
 
-  test("uploads go on while a node is frozen, and reach it afterwards", async () => {
+  nightly(test)("uploads go on while a node is frozen, and reach it afterwards", async () => {
     at(1).node.signal("SIGSTOP");
     for (let i = 0; i < 3; i++) {
       const { status, path } = await put(at(0), `/${i}.txt`, `${i}`);
@@ -181,7 +181,7 @@ describe("three new nodes", () => {
     await until("node1 has all files", async () => (await heldBlobs(at(1))) === 3);
   });
 
-  test("a node with an older disk image gets later files back, and no deleted ones", async () => {
+  nightly(test)("a node with an older disk image gets later files back, and no deleted ones", async () => {
     const deleted = await put(at(0), "/deleted.txt", "deleted later");
     await at(2).node.stop();
     const image = join(at(2).node.root, "..", "image");

@@ -18,9 +18,9 @@ const KINDS = {
   "unencrypted, like Go Cask": { settings: { CASK_GOSSIP_ENCRYPTION: "false", CASK_VNODES: "16" }, flags: {} },
   encrypted: { settings: {}, flags: { key: deriveGossipKey(SECRET).toString("hex") } },
 } as const;
-const CASES = firstOrAll(2, [
-  ["unencrypted, like Go Cask", "local"],
+const CASES = firstOrAll(1, [
   ["encrypted", "lan"],
+  ["unencrypted, like Go Cask", "local"],
   ["unencrypted, like Go Cask", "lan"],
   ["unencrypted, like Go Cask", "wan"],
   ["encrypted", "local"],

@@ -450,36 +450,39 @@ check("causes no notifications, also in a later run", async () => {
   webhook.close();
 });
 
-check("goes on after objects have expired in cask, and names those that the source keeps after all", async () => {
-  await start();
-  await fill("docs", "kept");
-  await fill("history");
-  for (const path of ["docs/expired", "docs/renewed", "history/expired", "history/renewed"])
-    await inMinio.put(path, "old", { "x-minio-source-mtime": "2021-03-04T05:06:07Z" });
-  // MinIO itself would hide these objects at once.
-  const expireAfter = (days: number) => {
-    const rule = `<ID>a</ID><Status>Enabled</Status><Filter/><Expiration><Days>${days}</Days></Expiration>`;
-    const body = Buffer.from(`<LifecycleConfiguration><Rule>${rule}</Rule></LifecycleConfiguration>`);
-    relay.on(/lifecycle/, () => ({ status: 200, body }));
-  };
-  expireAfter(3);
-  await importFully(relay, cask);
-  await inMinio.put("history/renewed", "new");
-  await cask.wake("lifecycle");
-  await eventually(async () => {
-    expect(await keysIn("docs")).toEqual(["kept"]);
-    expect((await cask.s3.listObjectVersions({ Bucket: "history" })).DeleteMarkers).toHaveLength(2);
-  }, 120_000);
-  await inMinio.put("docs/renewed", "new");
-  await importFully(relay, cask, "--delete");
-  expect(await keysIn("docs")).toEqual(["kept", "renewed"]);
-  expect((await cask.send("GET /history/renewed")).body).toBe("new");
+nightly(check)(
+  "goes on after objects have expired in cask, and names those that the source keeps after all",
+  async () => {
+    await start();
+    await fill("docs", "kept");
+    await fill("history");
+    for (const path of ["docs/expired", "docs/renewed", "history/expired", "history/renewed"])
+      await inMinio.put(path, "old", { "x-minio-source-mtime": "2021-03-04T05:06:07Z" });
+    // MinIO itself would hide these objects at once.
+    const expireAfter = (days: number) => {
+      const rule = `<ID>a</ID><Status>Enabled</Status><Filter/><Expiration><Days>${days}</Days></Expiration>`;
+      const body = Buffer.from(`<LifecycleConfiguration><Rule>${rule}</Rule></LifecycleConfiguration>`);
+      relay.on(/lifecycle/, () => ({ status: 200, body }));
+    };
+    expireAfter(3);
+    await importFully(relay, cask);
+    await inMinio.put("history/renewed", "new");
+    await cask.wake("lifecycle");
+    await eventually(async () => {
+      expect(await keysIn("docs")).toEqual(["kept"]);
+      expect((await cask.s3.listObjectVersions({ Bucket: "history" })).DeleteMarkers).toHaveLength(2);
+    }, 120_000);
+    await inMinio.put("docs/renewed", "new");
+    await importFully(relay, cask, "--delete");
+    expect(await keysIn("docs")).toEqual(["kept", "renewed"]);
+    expect((await cask.send("GET /history/renewed")).body).toBe("new");
 
-  expireAfter(30_000);
-  const { output } = await importPartly(relay, cask, "--delete");
-  expect(output).toContain("docs/expired: it has expired in cask");
-  expect(output).toMatch(/history\/expired .*: it has expired in cask/);
-});
+    expireAfter(30_000);
+    const { output } = await importPartly(relay, cask, "--delete");
+    expect(output).toContain("docs/expired: it has expired in cask");
+    expect(output).toMatch(/history\/expired .*: it has expired in cask/);
+  },
+);
 
 nightly(check)(
   "undoes no purged deletion in a bucket with lifecycle rules, although the last run left something out",
@@ -505,29 +508,32 @@ nightly(check)(
   },
 );
 
-check("a backup restores what was imported, and a later import brings back nothing that was deleted", async () => {
-  await start();
-  await fill("removed");
-  await addUser(inMinio, "shop", "readonly");
-  await fill("docs", "SHA1");
-  await fill("site");
-  await fill("history", "a", "a");
-  await inMinio.send("DELETE /history/a");
-  await importFully(minio, cask);
-  await inCask.send("DELETE /removed");
-  await inCask.send("DELETE /minio/admin/v3/remove-user?accessKey=shop");
-  const target = await folders.make();
-  await cask.cask("backup", target);
-  const restored = await Server.start(CASK, await newFolder());
-  await restored.cask("restore", target);
-  expect(await record(restored)).toEqual(await record(cask));
+nightly(check)(
+  "a backup restores what was imported, and a later import brings back nothing that was deleted",
+  async () => {
+    await start();
+    await fill("removed");
+    await addUser(inMinio, "shop", "readonly");
+    await fill("docs", "SHA1");
+    await fill("site");
+    await fill("history", "a", "a");
+    await inMinio.send("DELETE /history/a");
+    await importFully(minio, cask);
+    await inCask.send("DELETE /removed");
+    await inCask.send("DELETE /minio/admin/v3/remove-user?accessKey=shop");
+    const target = await folders.make();
+    await cask.cask("backup", target);
+    const restored = await Server.start(CASK, await newFolder());
+    await restored.cask("restore", target);
+    expect(await record(restored)).toEqual(await record(cask));
 
-  expect((await importPartly(minio, restored)).output).toContain("from a restore or a takeover");
-  expect((await restored.send("GET /removed")).status).toBe(404);
-  await importPartly(minio, restored, "removed");
-  expect((await restored.send("GET /removed")).status).toBe(200);
-  expect((await restored.send("GET /", "", {}, keyOf("shop"))).code).toBe("InvalidAccessKeyId");
-});
+    expect((await importPartly(minio, restored)).output).toContain("from a restore or a takeover");
+    expect((await restored.send("GET /removed")).status).toBe(404);
+    await importPartly(minio, restored, "removed");
+    expect((await restored.send("GET /removed")).status).toBe(200);
+    expect((await restored.send("GET /", "", {}, keyOf("shop"))).code).toBe("InvalidAccessKeyId");
+  },
+);
 
 nightly(check)("continues listings, also within the versions of an object", async () => {
   await start();

@@ -3,6 +3,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
 import { allow, BOSS, forEverybody, type PolicyNode, policy, startPolicyNode } from "../../support/access/policies.ts";
+import { firstOrAll } from "../../support/long-run.ts";
 import {
   accessibilityProblems,
   CHROMIUM,
@@ -70,10 +71,12 @@ async function open(user: string, width: number, path: string): Promise<void> {
     webhook.close();
   });
 
-  describe.each([
-    ["boss", 1_280],
+  const VISITS = firstOrAll(1, [
     ["scoped", 390],
-  ])("as %s, at %i pixels", (user, width) => {
+    ["boss", 1_280],
+  ] as const);
+
+  describe.each(VISITS)("as %s, at %i pixels", (user, width) => {
     const bucket = user;
 
     test("sets the policy, public access block, ownership, encryption, notifications and tags", async () => {

@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { firstOrAll } from "../../support/long-run.ts";
 import {
   accessibilityProblems,
   CHROMIUM,
@@ -91,7 +92,7 @@ async function hold(url: RegExp) {
     await Promise.all([node?.stop(), folders.removeAll()]);
   });
 
-  describe.each(["mouse", "keyboard"])("with the %s", (device) => {
+  describe.each(firstOrAll(1, ["keyboard", "mouse"]))("with the %s", (device) => {
     const isMouse = device === "mouse";
     const press = async (element: Locator, key = "Enter") => {
       if (isMouse) return element.click();

@@ -1,5 +1,6 @@
 import type { Browser, Page } from "playwright-core";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { nightly } from "../../support/long-run.ts";
 import { CHROMIUM, launchBrowser, logIn, menuOf, openPage } from "../../support/processes/browser.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the files page: chromium is not installed");
@@ -78,24 +79,28 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     expect(await namesIn("letters")).toEqual(["a", "b", "c", "d"]);
   });
 
-  test("uploads thousands of files with few requests at a time", async () => {
-    const page = await openBucket("many");
-    let active = 0;
-    let most = 0;
-    page.on("request", () => {
-      most = Math.max(most, ++active);
-    });
-    page.on("requestfinished", () => active--);
-    await dropFiles(page, MANY, "new");
-    await page.getByText(`Uploaded ${MANY.toLocaleString("en")} objects.`).waitFor({ timeout: 100_000 });
-    expect(most).toBeLessThanOrEqual(6);
-    expect(await page.locator("#files tbody tr").count()).toBe(MANY);
-    await page.goto(`${node.url}/files/many/?limit=1000`);
-    expect(await page.locator("#files tbody tr").count()).toBe(1_000);
-    await page.getByRole("link", { name: "Next page" }).click();
-    await menuOf(page, "999.txt").waitFor();
-    expect(await page.locator("#files tbody tr").count()).toBe(MANY - 1_000);
-  }, 120_000);
+  nightly(test)(
+    "uploads thousands of files with few requests at a time",
+    async () => {
+      const page = await openBucket("many");
+      let active = 0;
+      let most = 0;
+      page.on("request", () => {
+        most = Math.max(most, ++active);
+      });
+      page.on("requestfinished", () => active--);
+      await dropFiles(page, MANY, "new");
+      await page.getByText(`Uploaded ${MANY.toLocaleString("en")} objects.`).waitFor({ timeout: 100_000 });
+      expect(most).toBeLessThanOrEqual(6);
+      expect(await page.locator("#files tbody tr").count()).toBe(MANY);
+      await page.goto(`${node.url}/files/many/?limit=1000`);
+      expect(await page.locator("#files tbody tr").count()).toBe(1_000);
+      await page.getByRole("link", { name: "Next page" }).click();
+      await menuOf(page, "999.txt").waitFor();
+      expect(await page.locator("#files tbody tr").count()).toBe(MANY - 1_000);
+    },
+    120_000,
+  );
 
   test("asks once before it replaces files, and uploads the others", async () => {
     await store("some", ["0.txt", "2.txt"]);

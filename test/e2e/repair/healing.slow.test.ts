@@ -2,6 +2,7 @@ import { mkdir, readdir, readFile, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { hexOf, isKey, type Key } from "../../../src/core/key.ts";
 import { HEAL_MS, type HealingCluster, healsDamage, holdersOf, storeRandom } from "../../conformance/healing.ts";
+import { nightly } from "../../support/long-run.ts";
 import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
 import { filePlace } from "../../support/storage/replica-places.ts";
 
@@ -63,14 +64,22 @@ test("an unreadable folder does not end a pass of the scrub, but is reported, an
   }
 }, 180_000);
 
-test("unrecognised files are not changed and cause no errors", async () => {
-  const strange = path.join(cluster.node(0).root, "sha1", "ab", "not a blob");
-  await mkdir(path.dirname(strange), { recursive: true });
-  await writeFile(strange, "mine");
-  const before = await scrubPasses(cluster.node(0));
-  await until("a pass of the scrub has ended", async () => (await scrubPasses(cluster.node(0))) > before + 1, HEAL_MS);
-  expect(await readFile(strange, "utf8")).toBe("mine");
-}, 60_000);
+nightly(test)(
+  "unrecognised files are not changed and cause no errors",
+  async () => {
+    const strange = path.join(cluster.node(0).root, "sha1", "ab", "not a blob");
+    await mkdir(path.dirname(strange), { recursive: true });
+    await writeFile(strange, "mine");
+    const before = await scrubPasses(cluster.node(0));
+    await until(
+      "a pass of the scrub has ended",
+      async () => (await scrubPasses(cluster.node(0))) > before + 1,
+      HEAL_MS,
+    );
+    expect(await readFile(strange, "utf8")).toBe("mine");
+  },
+  60_000,
+);
 
 async function scrubPasses(node: NodeProcess): Promise<number> {
   return (await node.json<{ repair: { scrub: { passes: number } } }>("/status/")).repair.scrub.passes;

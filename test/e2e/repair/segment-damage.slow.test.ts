@@ -3,6 +3,7 @@ import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { hexOf, type Key } from "../../../src/core/key.ts";
 import { storeRandom } from "../../conformance/healing.ts";
+import { firstOrAll } from "../../support/long-run.ts";
 import { whilePaused } from "../../support/processes/paused-workers.ts";
 import { fetchFile, type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
 import {
@@ -50,7 +51,7 @@ test("small blobs are in segments on all nodes, and none is a file", async () =>
   for (const node of cluster.nodes) expect((await node.storedFiles()).join()).not.toContain(hexOf(key).slice(2));
 });
 
-test.each([1, 2])(
+test.each(firstOrAll(1, [2, 1]))(
   "the scrub repairs every kind of damage on %i of three records, and moves corrupt replicas to quarantine",
   async (times) => {
     const damaged: Array<{ key: Key; nodes: NodeProcess[] }> = [];

@@ -1,3 +1,4 @@
+import { nightly } from "../../support/long-run.ts";
 import { answersForExample, EXAMPLE_ANSWERS, untilIndexed } from "../../support/processes/index-queries.ts";
 import { PASSWORD, PostgresServer, whyNoPostgres } from "../../support/processes/postgres.ts";
 import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
@@ -68,17 +69,21 @@ const STORED_WITHIN_MS = 25_000;
     }
   }, 240_000);
 
-  test("has all replicas after it was restored from an old backup", async () => {
-    await postgres.stop();
-    await postgres.backUp();
-    await postgres.resume();
-    await underLoad(untilStored(100));
-    await untilIndexed(cluster, query);
-    await postgres.stop();
-    await postgres.restore();
-    await postgres.resume();
-    await untilIndexed(cluster, query);
-  }, 240_000);
+  nightly(test)(
+    "has all replicas after it was restored from an old backup",
+    async () => {
+      await postgres.stop();
+      await postgres.backUp();
+      await postgres.resume();
+      await underLoad(untilStored(100));
+      await untilIndexed(cluster, query);
+      await postgres.stop();
+      await postgres.restore();
+      await postgres.resume();
+      await untilIndexed(cluster, query);
+    },
+    240_000,
+  );
 
   test("has all replicas after a node was killed, and after statements were lost", async () => {
     const third = cluster.node(2) as NodeProcess;

@@ -109,7 +109,7 @@ check("clients see what MinIO showed, and MinIO's files stay unchanged", async (
   expect(Object.fromEntries(ofMinio)).toEqual(contentOf(original));
 });
 
-check("a backup restores version ids and MinIO's behaviour, and exports the uploaded bytes", async () => {
+nightly(check)("a backup restores version ids and MinIO's behaviour, and exports the uploaded bytes", async () => {
   const first = await Server.start(CASK, volume);
   const backup = await newFolder();
   const exported = await newFolder();
