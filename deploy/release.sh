@@ -16,10 +16,11 @@ grep -qxE "## (Unreleased|$version)" CHANGELOG.md ||
   fail 'CHANGELOG.md has no section "## Unreleased": describe the changes there'
 docker buildx version >/dev/null 2>&1 || fail "the images need Docker with buildx: install it"
 
-# All work is done in a clone, so a failure changes nothing here.
+# All work is done in a clone, so a failure changes nothing here. The clone then stays, because it may hold the results
+# of many hours: the last step fails if this branch has got another commit meanwhile.
 here=$PWD
 clone=$(mktemp -d)
-trap 'rm -rf "$clone"' EXIT
+trap 'echo "release: failed. Its commit and its files are in $clone" >&2' EXIT
 git clone --quiet . "$clone"
 for setting in user.name user.email; do git -C "$clone" config $setting "$(git config $setting)"; done
 cd "$clone"
@@ -42,4 +43,6 @@ cd "$here"
 git pull --quiet --ff-only "$clone" HEAD
 git tag --annotate "v$version" --message "cask $version"
 cp -R "$clone/release" .
+trap - EXIT
+rm -rf "$clone"
 echo "Made v$version. The package and the images are in release/. To publish the tag: git push --follow-tags"

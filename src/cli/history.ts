@@ -33,7 +33,7 @@ export async function listVersions(cask: Cask, terminal: Terminal, place: string
     await terminal.result({ bucket, ...entry }, cells.filter(Boolean).join("  "));
     count++;
   }
-  if (count === 0) throw new CaskError("NOT_FOUND", `${place} has no versions whose bytes are kept`);
+  if (count === 0) throw new CaskError("NOT_FOUND", `${place} has no versions whose data is still kept`);
 }
 
 export interface RollbackOptions {

@@ -37,7 +37,9 @@ function trustAuthorities(argv: readonly string[]): void {
 /** Returns the error's message with advice on CASK_URL and CASK_TOKEN, of which the server knows nothing. */
 function explained(error: CaskError, hasToken: boolean): string {
   const { code, message } = error;
-  if (code === "UNAUTHORIZED" && hasToken) return "the secret in CASK_TOKEN or --token matches no access key";
+  if (code === "UNAUTHORIZED" && hasToken) {
+    return "the secret in CASK_TOKEN or --token matches no valid access key: it may be wrong, disabled or expired";
+  }
   if (code === "UNAUTHORIZED")
     return `CASK_TOKEN is not set: ${message.replace(/^send (.*), as a bearer .*/, "set it to the secret of $1")}`;
   // No access key may delete the data of an object by its hash.

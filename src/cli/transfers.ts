@@ -88,7 +88,10 @@ export async function get(
   if (!isKey(from) && name === "") throw new CaskError("BAD_REQUEST", `name an object: cask get ${bucket}/<key>`);
   const target = to === "-" ? null : await targetOf(to, isKey(from) ? from.slice(5) : basename(name));
   const response = await (isKey(from) ? cask.fetch(from) : cask.bucket(bucket).get(name, earlier));
-  if (!response?.body) throw notFound((earlier.at ?? earlier.version) ? `this version of ${from}` : from);
+  if (!response?.body) {
+    const isEarlier = Boolean(earlier.at ?? earlier.version);
+    throw isEarlier ? new CaskError("NOT_FOUND", `no such version of ${from} was found`) : notFound(from);
+  }
   const sizeBytes = Number(response.headers.get("content-length"));
   const body = Readable.fromWeb(response.body);
   if (target === null) return pipeline(body, process.stdout, { end: false });

@@ -224,7 +224,7 @@ describe("with a file and a blob", () => {
     await options.target.put(snapshotPath(result.snapshot), streamOf(Buffer.from("damaged")));
     expect(await checkBackup(options)).toMatchObject({ contents: 0, problems: 1 });
     await expect(nameFound(options.target, "")).rejects.toMatchObject({ code: "CORRUPT" });
-    await expect(nameFound(options.target, "1999")).rejects.toThrow(`there are ${result.snapshot}`);
+    await expect(nameFound(options.target, "1999")).rejects.toThrow(`The latest: ${result.snapshot}`);
   });
 });
 

@@ -64,7 +64,7 @@ test("prints a link that reads a file without an access key, and says when it ex
       (await cask(args, { env: { ...env, CASK_TOKEN } })).error;
     expect(await Promise.all([errorOf("", "ls", "docs"), errorOf("wrong", "ls"), errorOf("", "purge")])).toEqual([
       "cask: CASK_TOKEN is not set: set it to the secret of an access key with the right to read in docs\n",
-      expect.stringContaining("the secret in CASK_TOKEN or --token matches no access key"),
+      expect.stringContaining("the secret in CASK_TOKEN or --token matches no valid access key"),
       expect.stringMatching(/CASK_CLUSTER_SECRET.*CASK_TOKEN is not set/),
     ]);
     expect(await cask(["share", "docs/none"], { env })).toMatchObject({

@@ -128,7 +128,7 @@ export interface VersionsRestore {
   readonly onUnfit: (setting: string) => void;
   /**
    * Decides as in an unversioned bucket whether the saved object must become current, and if so adds it as a new
-   * version.
+   * version. `isPlaced` says that this restore has just made it the latest version, so the write expects its ETag.
    */
   readonly restoreCurrent: (saved: SavedObject, isPlaced?: boolean) => Promise<Outcome>;
   readonly send: (line: RestoreLine, hashes: readonly string[], id: string) => Promise<Outcome>;

@@ -87,7 +87,7 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
   const names = catalog.slice(-SHOWN_COUNT).map(({ name }) => name);
   const what = Number.isFinite(query.atMs) ? "no snapshot from before that time" : "no such snapshot";
   if (names.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
-  throw new CaskError("NOT_FOUND", `${target.name} has ${what}: there are ${names.join(", ")}`);
+  throw new CaskError("NOT_FOUND", `${target.name} has ${what}. The latest: ${names.join(", ")}`);
 }
 
 /**

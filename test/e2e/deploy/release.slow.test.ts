@@ -25,6 +25,7 @@ async function project(failingCheck?: string) {
   writeFileSync(join(bin, "docker"), '#!/bin/sh\necho docker "$@"\n', { mode: 0o755 });
   const env = {
     HOME: bin,
+    TMPDIR: bin,
     PATH: `${bin}:${process.env["PATH"]}`,
     npm_config_offline: "true",
     npm_config_update_notifier: "false",
@@ -45,8 +46,11 @@ test("a release has a version, a changelog, a tag, a package and images, and is 
   expect(shell("deploy/release.sh 9.8.7")).toMatchObject({ status: 1, stderr: expect.stringContaining("exists") });
 });
 
-test.each(CHECKS)("a release for which %s fails changes nothing", async (check) => {
+test.each(CHECKS)("a release for which %s fails changes nothing, and names its clone", async (check) => {
   const shell = await project(check);
-  expect(shell("deploy/release.sh 9.8.7").status).toBe(1);
+  const { status, stderr } = shell("deploy/release.sh 9.8.7");
+  expect(status).toBe(1);
+  const [, clone] = /are in (\S+)/.exec(stderr) ?? [];
+  expect(shell(`git -C ${clone} log -1 --format=%s`).stdout).toBe("Release 9.8.7\n");
   expect(shell("git log --format=%s; git tag; git status --porcelain --ignored").stdout).toBe("Begin\n");
 });

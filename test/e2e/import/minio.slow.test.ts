@@ -152,7 +152,7 @@ check("reports deleted objects, buckets, users and policies, and deletes them on
   await expectSame();
 });
 
-nightly(check)("undoes nothing that clients did in cask, even after their deletions are purged", async () => {
+check("undoes nothing that clients did in cask, even after their deletions are purged", async () => {
   await start();
   await fill("docs", "SHA1", "changed", "deleted", "tagged", "tagged-and-gone");
   await fill("history", "destroyed", "hidden");

@@ -214,7 +214,7 @@ nightly(check)("in a pod, the copy waits if MinIO has just written to the volume
   expect(await cask.exited).toBe(0);
 });
 
-nightly(check)("the status reports a MinIO that runs after the takeover, until its files are moved away", async () => {
+check("the status reports a MinIO that runs after the takeover, until its files are moved away", async () => {
   const cask = await Server.start(CASK, volume, { CASK_DISK_BACKEND_ROOT: join(dirname(volume), "elsewhere") });
   const isReported = async () => (await cask.cask("status").catch((end) => end)).stdout.includes("MinIO has run on");
   expect(await isReported()).toBe(false);
@@ -258,7 +258,7 @@ check.each([
   expect(fs.existsSync(at(".cask"))).toBe(false);
 });
 
-nightly(check)("a copy on another disk is not made again while that disk is missing", async () => {
+check("a copy on another disk is not made again while that disk is missing", async () => {
   const env = { CASK_DISK_BACKEND_ROOT: await newFolder() };
   expect(await statusOf(await Server.start(CASK, volume, env), "/docs/SHA1")).toBe(200);
   await Server.stopAll();
