@@ -322,7 +322,7 @@ test("an unknown snapshot is answered with the last twenty", async () => {
       stub({ list: () => each(some.map(snapshotPath)), get: () => each([gzipSync('{"format":2}\n{"end":0}\n')]) }),
       "x",
     );
-  await expect(find(names)).rejects.toThrow("there are n11, n12");
+  await expect(find(names)).rejects.toThrow("The latest: n11, n12");
   await expect(find([])).rejects.toThrow("has no snapshots");
 });
 
