@@ -65,6 +65,11 @@ function isProgress(line: Record<string, unknown>): boolean {
   return "checked" in line && !("done" in line) && !("error" in line);
 }
 
+/** A node serves before it has listed its drive. Until then a search can't say how many replicas there are. */
+function untilListed() {
+  return until("the node has listed its replicas", async () => (await ask("GET")).at(-1)?.["of"] !== null);
+}
+
 it("restores the names, headers and contents of files whose names were lost", async () => {
   const large = "0123456789abcdef".repeat(500_000);
   const headers = { "content-type": "text/special", "x-cask-meta-owner": "Ann" };
@@ -79,6 +84,7 @@ it("restores the names, headers and contents of files whose names were lost", as
     const status = (await (await fetch(`${node.url}/status/`, { headers: OPERATOR })).json()) as Status;
     return status.files_without_names.found === 4;
   });
+  await untilListed();
 
   const listed = await ask("GET");
   const names = listed.slice(0, -1).map(({ bucket, name, size }) => `${bucket}/${name} ${size}`);
@@ -116,6 +122,7 @@ it("finds nothing while the names are known", async () => {
   await put("docs/a", "1");
   await put("docs/a", "2");
   await send("DELETE", "/files/docs/a");
+  await untilListed();
   expect(await ask("GET")).toEqual([{ checked: 2, of: 2, found: 0, unreadable: 0, upload_parts: 0, done: true }]);
 });
 
