@@ -327,12 +327,17 @@ describe("every listed object arrives or is named", () => {
     ["<Error><Code>AccessDenied</Code><Message>It&apos;s &quot;eu&quot;</Message></Error>", `It's "eu"`],
     ["<Error><Code>AccessDenied</Code><Message>Not & escaped</Message></Error>", "Not & escaped"],
     [JSON.stringify({ Code: "AccessDenied", Message: 'The policy "a"' }), 'The policy "a"'],
-    [JSON.stringify({ Code: "AccessDenied", Message: "a\n\u001b[31mb" }), "a%0A%1B[31mb"],
   ])("the message in %s is shown as text", async (body, shown) => {
     provider.add(name);
     const refusal = { status: 403, body };
     provider.intercept = ({ bucket }) => (bucket === name ? refusal : undefined);
     expect((await importPartly(provider, cask)).output).toContain(`AccessDenied (${shown})`);
+  });
+
+  test("an error that ends the run sends no control characters to the terminal", async () => {
+    const body = JSON.stringify({ Code: "AccessDenied", Message: "a\n\u001b[31mb" });
+    provider.intercept = () => ({ status: 403, body });
+    expect((await importPartly(provider, cask)).output).toContain("AccessDenied (a%0A%1B[31mb)");
   });
 
   test("only verified checksums are kept, and either digest is enough", async () => {
