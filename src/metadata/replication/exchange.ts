@@ -112,6 +112,16 @@ export class Exchange {
     return Object.fromEntries(known.map((link) => [link.uuid, !link.isSilent]));
   }
 
+  /**
+   * Whether a peer has shown changes of this node that the local database lacks, and has not yet answered a fetch. Until
+   * it does, nobody knows whether the database is an old copy, so it must not count toward a read quorum. That matters
+   * if the peers reach this node but it can't fetch from them: with a quorum of all nodes, it would otherwise answer alone,
+   * with the objects and the access rights of the past.
+   */
+  get isInDoubt(): boolean {
+    return this.all.some((link) => this.mayBeOldCopy(link, link.versionVector));
+  }
+
   private header(): Header {
     return { ...this.options.members.header(), answers: this.answers };
   }

@@ -39,7 +39,7 @@ export class Freshness {
     const { members, exchange } = this.options;
     if (!members.isComplete || !members.areKnown || members.isLearner) return false;
     const { others } = members;
-    if (others.length < members.leastQuorum) return !this.mayBeOldCopy;
+    if (others.length < members.leastQuorum) return !this.mayBeOldCopy && !exchange.isInDoubt;
     const isLeased = (uuid: string) => exchange.link(uuid).isLeased;
     return !exchange.hasLeft && others.every(isLeased) && members.nodes.every(({ uuid }) => isLeased(uuid));
   }
@@ -126,14 +126,14 @@ export class Freshness {
 
   /**
    * Returns the nodes that are silent, or none if enough have answered. An incomplete member counts as silent, also
-   * this one. But if all nodes have answered, nobody knows more.
+   * this one, as it does while it may be an old copy. But if all nodes have answered, nobody knows more.
    */
   lacking(scope: PullScope, hasAnswered: HasAnswered): string[] {
     const { members, exchange, view } = this.options;
     if (!members.areKnown) return ["the members that this node has not contacted yet"];
     const links = scope === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
     const silent = links.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
-    const ownCount = Number(!members.isComplete && members.isListed);
+    const ownCount = Number(members.isListed && (!members.isComplete || exchange.isInDoubt));
     const knowsMembers = members.isComplete || silent.length < links.length;
     // A new node has never met a member that was just removed. A complete one has what that member confirmed.
     const unlisted = members.isComplete ? [] : links.flatMap(({ answer }) => members.unlistedIn(answer?.header));

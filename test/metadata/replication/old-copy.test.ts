@@ -24,3 +24,27 @@ test.each([
   expect(onOldCopy.mock.calls.length > 0).toBe(true);
   expect(node(1).replicator.provides("completeCopy")).toBe(true);
 });
+
+test("an old copy that its peers reach, but that can't fetch from them, trusts neither its objects nor its access keys", async () => {
+  const { world, host, node, put, get, wait, links, heal } = await Stage.open({
+    nodes: 3,
+    quorum: 3,
+    staleReads: "auto",
+  });
+  await put(1, "a", "first");
+  const copy = node(1).table.serialize();
+  await put(1, "a", "second");
+  world.stop(host(1));
+  host(1).disk = copy;
+  links((from, _to, method) => (from === host(1).uuid && method === "fetch" ? "lost" : undefined));
+  world.start(host(1));
+  await wait(2_000);
+
+  expect((await get(1, "a")).answer).toBe("DONT_KNOW");
+  expect(node(1).replicator.hasPulledIamWithin(60_000)).toBe(false);
+
+  heal();
+  await wait(10_000);
+  expect((await get(1, "a")).answer).toBe("second");
+  expect(node(1).replicator.hasPulledIamWithin(60_000)).toBe(true);
+});
