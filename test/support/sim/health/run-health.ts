@@ -165,7 +165,8 @@ class Rounds {
       const receiver = cluster.at(to);
       if (receiver?.ready && receiver.metastore.isDeleted(key)) this.sentGarbage = `${key} to ${to}`;
     };
-    cluster.network.rowMs = (_from, to) => (machine.some(({ url }) => url === to) ? BACKLOG.rowMs : 0);
+    const isInside = (url: string) => machine.some((host) => host.url === url);
+    cluster.network.rowMs = (from, to) => (isInside(to) && !isInside(from) ? BACKLOG.rowMs : 0);
     for (const host of machine) host.startAtMs = 0;
     await cluster.pass(500);
     if (site.holdsCollectedData(machine)) site.note("returned with collected data");
