@@ -118,6 +118,8 @@ export class BucketRequests {
   async set(bucket: string, asked: Partial<BucketSettings>, how?: SetOptions): Promise<void> {
     const { replicator, buckets } = this.options;
     const store = async () => {
+      // A bucket that has just been deleted has no settings, and the checks below would complain about that instead.
+      if (how?.mustExist) buckets.assertExists(bucket);
       const changes = reconcileTtlWithRule(buckets.settings(bucket), asked);
       checkHistory(bucket, buckets.settings(bucket), changes);
       if (changes.versioning || changes.objectLock)

@@ -363,11 +363,14 @@ export class Buckets {
       const { table, clock } = this.metastore;
       // A setting that is written during a deletion would outlive it, and bring the bucket back without the others.
       if (table.standingFences(bucket, clock.wallMs()).length > 0) throw fencedOff(bucket);
-      if (how.mustExist && !this.exists(bucket))
-        throw new CaskError("NOT_FOUND", `the bucket ${bucket} does not exist`);
+      if (how.mustExist) this.assertExists(bucket);
       if (how.basedOn) this.assertNoConflict(bucket, changes, how.basedOn);
       return this.write(bucket, changes, how);
     });
+  }
+
+  assertExists(bucket: string): void {
+    if (!this.exists(bucket)) throw new CaskError("NOT_FOUND", `the bucket ${bucket} does not exist`);
   }
 
   /** Two requests don't conflict if they set the same value, or if both create the bucket. */

@@ -139,6 +139,17 @@ test.each([
   for (const body of bodies) expect([body, (await send(request, body)).status]).toEqual([body, status]);
 });
 
+test("object lock for a bucket that is deleted during the request gets 404, not a complaint about versioning", async () => {
+  await send("PUT /going", "", { "x-amz-bucket-object-lock-enabled": "true" });
+  const { set } = BucketRequests.prototype;
+  jest.spyOn(BucketRequests.prototype, "set").mockImplementationOnce(async function (this: BucketRequests, ...args) {
+    await this.remove("going");
+    return set.apply(this, args);
+  });
+  const configuration = tag("ObjectLockConfiguration", tag("ObjectLockEnabled", "Enabled"));
+  expect(await send("PUT /going?object-lock", configuration)).toMatchObject({ status: 404, code: "NoSuchBucket" });
+});
+
 test("a new bucket may have tags", async () => {
   const { headers } = await send("PUT /new", tag("CreateBucketConfiguration", tag("Tags", pair("k"))));
   expect(headers).toMatchObject({ location: "/new", "x-amz-bucket-arn": "arn:aws:s3:::new" });
