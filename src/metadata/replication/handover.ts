@@ -17,9 +17,7 @@ export async function pendingHandover(options: FreshnessOptions): Promise<string
     if (!header || lacks("learners", answer)) return "is too old to take over a vote: upgrade it";
     if (!header.isSaved) return "has not saved the list of voters: if this lasts, check its drive";
     if (!answer.hasMetadata) return "is fetching metadata";
-    const { self } = view();
-    const stillCounts = header.seats?.[self] !== members.seat || self in header.roles || header.removed?.includes(self);
-    return members.isLearner && stillCounts ? "still counts this node" : null;
+    return members.isLearner && !members.isDroppedIn(header, view().self) ? "still counts this node" : null;
   };
   const blocking = members.nodes.filter(obstacleAt);
   const successors = members.nodes.filter(

@@ -320,6 +320,12 @@ export class Members {
     return counted.filter((uuid) => !this.lists(uuid));
   }
 
+  /** Whether the sender knows that a node has resigned, and has stopped counting it. */
+  isDroppedIn(header: Header | undefined, uuid: string): boolean {
+    if (!header || !this.learns(uuid) || header.seats?.[uuid] !== this.state.seats?.[uuid]) return false;
+    return !(uuid in header.roles) && !header.removed?.includes(uuid);
+  }
+
   /** Whether the sender knows this node, and this node knows every node that the sender lists. */
   knowsSameAs({ roles }: Header): boolean {
     const view = this.options.view();

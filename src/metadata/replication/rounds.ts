@@ -190,7 +190,27 @@ export class Rounds {
   private isFull(turn: number): boolean {
     const { exchange, members } = this.options;
     const counts = ({ answer }: Link) => answer?.knowsSame && answer.turn >= turn && (answer.header?.isSaved ?? true);
-    return members.areKnown && exchange.all.every(counts);
+    const answered = exchange.all.filter(counts);
+    const missing = exchange.all.filter((link) => !counts(link) && !this.hasHandedOver(link, answered));
+    return members.areKnown && missing.length === 0;
+  }
+
+  /**
+   * Whether a round can do without a former voter that has stopped.
+   *
+   * A voter that resigns may hold changes that it has confirmed, so each of the others counts it until it has answered one
+   * more round. But its drain does not wait for a node that is down (`pendingHandover`), and afterwards it may be switched
+   * off for good. The node that was down would then never make a full round again, and no other voter could resign.
+   *
+   * That node gets the same changes from the successors instead. They have stopped counting the former voter because they
+   * have its changes, and this node has stored their answers in this round. It needs as many of them as a write needs copies,
+   * which the drain has waited for too.
+   */
+  private hasHandedOver({ uuid }: Link, answered: readonly Link[]): boolean {
+    const { members, view } = this.options;
+    if (view().node(uuid)?.live) return false;
+    const successors = answered.filter(({ answer }) => answer?.isComplete && members.isDroppedIn(answer.header, uuid));
+    return successors.length >= members.writeQuorum;
   }
 
   /**

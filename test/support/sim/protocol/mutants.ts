@@ -188,8 +188,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a list is complete although a member has not answered",
     [
       "metadata/replication/rounds.ts",
-      "exchange.all.every(counts)",
-      "exchange.all.filter((link) => !counts(link)).length < members.quorum - 1 + Number(members.quorum === 1)",
+      "missing.length === 0",
+      "missing.length < members.quorum - 1 + Number(members.quorum === 1)",
     ],
   ],
   [
