@@ -92,7 +92,12 @@ export class Users {
     const { site } = this;
     const name = `job${site.events.length}`;
     const account = { parent: "boss", parentId: "", policy: allowing(bucket) };
-    await site.must(({ storedKeys }) => storedKeys.add({ name, ...ACCOUNT_KEY, account }, PASSWORDS[0]));
+    let attemptsCount = 0;
+    await site.must(async ({ storedKeys }) => {
+      const adding = storedKeys.add({ name, ...ACCOUNT_KEY, account }, PASSWORDS[0]);
+      // An attempt that got 503 may have taken effect, and the next one then finds the name taken.
+      await (++attemptsCount === 1 ? adding : adding.catch(ignoring("PRECONDITION_FAILED")));
+    });
     const principal = this.admit(name, bucket);
     const edit = ({ storedKeys }: Front, changes: object, secret?: string) =>
       storedKeys.change(async (records) => {
