@@ -4,6 +4,7 @@ import { unmeasuredRoutes } from "../support/aged/coverage.ts";
 import { shapeOf } from "../support/aged/generator.ts";
 import { Measurement, PROBES } from "../support/aged/measure.ts";
 import { AgedServer } from "../support/aged/server.ts";
+import { nightly } from "../support/long-run.ts";
 import { Fleet } from "../support/machines/fleet.ts";
 import { whyNoMachines } from "../support/machines/machine.ts";
 
@@ -24,7 +25,7 @@ test("the campaign has a probe for every route", () => {
 const reason = whyNoMachines();
 if (reason) console.log(`aged store: skipped, ${reason}`);
 
-(reason ? describe.skip : describe)("in an aged store of ten times the size", () => {
+nightly(reason ? describe.skip : describe)("in an aged store of ten times the size", () => {
   let fleet: Fleet;
   let smaller: Measurement;
   let larger: Measurement;

@@ -1,6 +1,6 @@
 import { DAY_MS } from "../../src/core/limits.ts";
 import { HELP_AFTER_MS } from "../../src/repair/senders.ts";
-import { firstOrAll, IS_LONG_RUN } from "../support/long-run.ts";
+import { firstOrAll, IS_LONG_RUN, nightly } from "../support/long-run.ts";
 import { BlobSite } from "../support/sim/costs/blob-site.ts";
 
 Error.stackTraceLimit = 0;
@@ -54,22 +54,25 @@ describe("a node on S3", () => {
   });
 });
 
-test("a node on S3 that joins as the fourth is filled as cheaply, and spare replicas elsewhere cost it nothing", async () => {
-  const site = new BlobSite({ seed: 1, nodes: 4, variables: { CASK_REPAIR_RATE: "20KB" } });
-  site.start(0, 1, 2);
-  await site.store(400, BLOB_BYTES);
-  const bucket = site.putOnS3(3);
-  site.start(3);
-  await site.comeToRest();
-  expect(bucket.countRequests("others")).toBeLessThanOrEqual(5 * bucket.blobCount);
+nightly(test)(
+  "a node on S3 that joins as the fourth is filled as cheaply, and spare replicas elsewhere cost it nothing",
+  async () => {
+    const site = new BlobSite({ seed: 1, nodes: 4, variables: { CASK_REPAIR_RATE: "20KB" } });
+    site.start(0, 1, 2);
+    await site.store(400, BLOB_BYTES);
+    const bucket = site.putOnS3(3);
+    site.start(3);
+    await site.comeToRest();
+    expect(bucket.countRequests("others")).toBeLessThanOrEqual(5 * bucket.blobCount);
 
-  // An upload changes the digests, so the former owners compare their spare replicas again.
-  const formerCount = bucket.blobCount;
-  bucket.resetCounts();
-  await site.store(50, BLOB_BYTES);
-  await site.cluster.pass(120_000);
-  expect(bucket.countRequests("others")).toBeLessThanOrEqual(3 * (bucket.blobCount - formerCount) + 1);
-});
+    // An upload changes the digests, so the former owners compare their spare replicas again.
+    const formerCount = bucket.blobCount;
+    bucket.resetCounts();
+    await site.store(50, BLOB_BYTES);
+    await site.cluster.pass(120_000);
+    expect(bucket.countRequests("others")).toBeLessThanOrEqual(3 * (bucket.blobCount - formerCount) + 1);
+  },
+);
 
 describe.each(RATES)("repair at %s/s sends little more than the minimum", (rate) => {
   const variables = { CASK_REPAIR_RATE: rate };
@@ -95,7 +98,7 @@ describe.each(RATES)("repair at %s/s sends little more than the minimum", (rate)
       expect(sentBytes / site.storedBytes(2)).toBeLessThanOrEqual(SENT_MAX_SHARE);
     });
 
-    test("when three nodes grow to eight", async () => {
+    nightly(test)("when three nodes grow to eight", async () => {
       const site = new BlobSite({ seed, nodes: 8, variables });
       site.start(0, 1, 2);
       await site.store(600, BLOB_BYTES);

@@ -5,7 +5,7 @@ import { pieceFiles } from "../support/sim/pieces.ts";
 
 /** `SIM_SEED=n npx jest test/sim/disk-power-cuts` replays one. */
 const only = process.env["SIM_SEED"];
-const SEEDS = only === undefined ? Array.from({ length: 400 }, (_, i) => i + 1) : [Number(only)];
+const SEEDS = only === undefined ? Array.from({ length: IS_LONG_RUN ? 400 : 150 }, (_, i) => i + 1) : [Number(only)];
 
 describe("power cuts at random calls", () => {
   test(`${SEEDS.length} seeds with two cuts each lose no acknowledged blob, restore no removed one, and leave no partial one`, async () => {
@@ -25,7 +25,7 @@ describe("power cuts at random calls", () => {
     );
     expect(faults).toEqual([]);
     if (only === undefined) {
-      expect(acknowledged).toBeGreaterThan(2_000);
+      expect(acknowledged).toBeGreaterThan(5 * SEEDS.length);
       const calls = [
         "rename stage",
         "sync sha1",

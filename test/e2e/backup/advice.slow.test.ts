@@ -280,7 +280,7 @@ nightly(test)(
   },
 );
 
-test("the advice about held pruning lets it go on", async () => {
+nightly(test)("the advice about held pruning lets it go on", async () => {
   const threeDaysAgo = `const now = Date.now; Date.now = () => now() - ${3 * DAY_MS};`;
   const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(threeDaysAgo)}`;
   // That server refuses today's signatures, which `Server.start` and `send` need.
@@ -305,7 +305,7 @@ test("the advice about held pruning lets it go on", async () => {
   expect(readdirSync(join(target, "snapshots")).join()).not.toContain(beforeLoss);
 });
 
-test("the hints about skipped, partial and fuller snapshots bring back objects, but no access", async () => {
+nightly(test)("the hints about skipped, partial and fuller snapshots bring back objects, but no access", async () => {
   const first = await startWithBackup("data");
   await first.send("PUT /docs");
   await first.send("PUT /docs?policy=", forEverybody(allow("GetObject", "docs/*")));

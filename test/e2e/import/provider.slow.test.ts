@@ -5,6 +5,7 @@ import { allow, deny, forEverybody } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";
 import { failure, type HostedBucket, Provider } from "../../support/import/provider.ts";
+import { nightly } from "../../support/long-run.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { keyOf, versionsOf, Writer } from "../../support/takeover/sample.ts";
 import { CASK, ROOT, Server } from "../../support/takeover/server.ts";
@@ -299,14 +300,14 @@ describe("every listed object arrives or is named", () => {
     expect(totals).toMatchObject({ listed: 1, problems: 1 });
   });
 
-  test("intact objects arrive after many unreadable ones", async () => {
+  nightly(test)("intact objects arrive after many unreadable ones", async () => {
     const lost = Array.from({ length: 100 }, (_, i) => [`lost/${i}`, "1"]);
     provider.add(name, { ...Object.fromEntries(lost), "sound/a": "1" });
     provider.intercept = ({ key }) => (key.startsWith("lost/") ? failure(500, "InternalError") : undefined);
     expect((await importPartly(provider, cask)).totals).toMatchObject({ problems: 100, copied: 1 });
   });
 
-  test("a source may say SlowDown five times in a row, and rewrite Accept-Encoding", async () => {
+  nightly(test)("a source may say SlowDown five times in a row, and rewrite Accept-Encoding", async () => {
     provider.add(name, { a: "1" });
     let refusalsLeft = 5;
     provider.intercept = ({ key, headers }) => {

@@ -42,17 +42,21 @@ nightly(test)(
   120_000,
 );
 
-test("cask wait ends only when a node that was down has its replicas", async () => {
-  cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" });
-  const first = cluster.node(0);
-  const last = cluster.node(2);
-  await runCask(first.url, "wait");
-  await last.stop();
-  for (let i = 0; i < 50; i++) expect((await post(`blob ${i}`)).status).toBe(200);
-  const { code, result } = await startCask(first.url, "wait", "--timeout", "1s").ended;
-  expect(code).toBe(1);
-  expect(String(result["recovering"])).toEqual(expect.stringContaining(last.url));
-  last.start();
-  await runCask(last.url, "wait");
-  expect(await last.json("/status/")).toMatchObject({ repair: { inventory: { keys: 50 } } });
-}, 120_000);
+nightly(test)(
+  "cask wait ends only when a node that was down has its replicas",
+  async () => {
+    cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" });
+    const first = cluster.node(0);
+    const last = cluster.node(2);
+    await runCask(first.url, "wait");
+    await last.stop();
+    for (let i = 0; i < 50; i++) expect((await post(`blob ${i}`)).status).toBe(200);
+    const { code, result } = await startCask(first.url, "wait", "--timeout", "1s").ended;
+    expect(code).toBe(1);
+    expect(String(result["recovering"])).toEqual(expect.stringContaining(last.url));
+    last.start();
+    await runCask(last.url, "wait");
+    expect(await last.json("/status/")).toMatchObject({ repair: { inventory: { keys: 50 } } });
+  },
+  120_000,
+);

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import type { Browser, Page } from "playwright-core";
 import { operations } from "../../../src/console/dashboard/operations.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
-import { firstOrAll } from "../../support/long-run.ts";
+import { firstOrAll, nightly } from "../../support/long-run.ts";
 import { accessibilityProblems, CHROMIUM, launchBrowser, menuOf, openPage } from "../../support/processes/browser.ts";
 import { eventually, type NodeProcess, ProcessCluster, SECRET } from "../../support/processes/processes.ts";
 
@@ -97,22 +97,26 @@ async function untilHealthy(page: Page, timeout: number): Promise<void> {
     expect(problems.filter((problem) => !problem.includes("403"))).toEqual([]);
   });
 
-  test("the page shows a node that ends, and its return", async () => {
-    const { page } = await openPage(browser, { bypassCSP: true });
-    await page.goto(node.url);
-    await page.getByText("Live", { exact: true }).waitFor();
-    await page.getByText("Drain this node before").click();
-    await cluster.node(2).kill();
-    await page.getByRole("heading", { name: "Action needed" }).waitFor({ timeout: 15_000 });
-    // Refused connections may be reported before gossip finds the node dead.
-    await page.locator("#health", { hasText: "node2 at http" }).waitFor({ timeout: 15_000 });
-    await page.getByText("Remove node2, which is dead").waitFor();
-    // The open section stays open, and does not turn into that of the dead node.
-    expect(await page.locator("#operations").getByRole("button").allTextContents()).toEqual(["Drain this node"]);
-    expect(await accessibilityProblems(page)).toEqual([]);
-    cluster.node(2).start();
-    await untilHealthy(page, 40_000);
-  }, 60_000);
+  nightly(test)(
+    "the page shows a node that ends, and its return",
+    async () => {
+      const { page } = await openPage(browser, { bypassCSP: true });
+      await page.goto(node.url);
+      await page.getByText("Live", { exact: true }).waitFor();
+      await page.getByText("Drain this node before").click();
+      await cluster.node(2).kill();
+      await page.getByRole("heading", { name: "Action needed" }).waitFor({ timeout: 15_000 });
+      // Refused connections may be reported before gossip finds the node dead.
+      await page.locator("#health", { hasText: "node2 at http" }).waitFor({ timeout: 15_000 });
+      await page.getByText("Remove node2, which is dead").waitFor();
+      // The open section stays open, and does not turn into that of the dead node.
+      expect(await page.locator("#operations").getByRole("button").allTextContents()).toEqual(["Drain this node"]);
+      expect(await accessibilityProblems(page)).toEqual([]);
+      cluster.node(2).start();
+      await untilHealthy(page, 40_000);
+    },
+    60_000,
+  );
 
   test("an update does not turn the open button that removes one node into that of another", async () => {
     const { page } = await openPage(browser);

@@ -40,29 +40,33 @@ function made(): HealingCluster {
 
 healsDamage(made);
 
-test("an unreadable folder does not end a pass of the scrub, but is reported, and its blobs get replicas elsewhere", async () => {
-  const key = await storeRandom(cluster, 800);
-  const [node] = (await holdersOf(made(), key)) as [NodeProcess];
-  const folder = path.dirname(fileOf(node, key));
-  await rename(folder, `${folder}-away`);
-  await writeFile(folder, "a file in place of the folder");
-  try {
-    const before = await scrubPasses(node);
-    await until(
-      "the other nodes have three replicas",
-      async () => (await holdersOf(made(), key)).length === 3,
-      HEAL_MS,
-    );
-    await until("the scrub continues", async () => (await scrubPasses(node)) > before + 1, HEAL_MS);
-    expect(
-      (await node.json<{ repair: { scrub: { lastUnreadable: string | null } } }>("/status/")).repair.scrub
-        .lastUnreadable,
-    ).toContain(path.basename(folder));
-  } finally {
-    await rename(folder, `${folder}-file`);
-    await rename(`${folder}-away`, folder);
-  }
-}, 180_000);
+nightly(test)(
+  "an unreadable folder does not end a pass of the scrub, but is reported, and its blobs get replicas elsewhere",
+  async () => {
+    const key = await storeRandom(cluster, 800);
+    const [node] = (await holdersOf(made(), key)) as [NodeProcess];
+    const folder = path.dirname(fileOf(node, key));
+    await rename(folder, `${folder}-away`);
+    await writeFile(folder, "a file in place of the folder");
+    try {
+      const before = await scrubPasses(node);
+      await until(
+        "the other nodes have three replicas",
+        async () => (await holdersOf(made(), key)).length === 3,
+        HEAL_MS,
+      );
+      await until("the scrub continues", async () => (await scrubPasses(node)) > before + 1, HEAL_MS);
+      expect(
+        (await node.json<{ repair: { scrub: { lastUnreadable: string | null } } }>("/status/")).repair.scrub
+          .lastUnreadable,
+      ).toContain(path.basename(folder));
+    } finally {
+      await rename(folder, `${folder}-file`);
+      await rename(`${folder}-away`, folder);
+    }
+  },
+  180_000,
+);
 
 nightly(test)(
   "unrecognised files are not changed and cause no errors",

@@ -345,6 +345,6 @@ check(
   },
 );
 
-check("mutated files give an error or the right bytes", async () => {
+nightly(check)("mutated files give an error or the right bytes", async () => {
   expect((await fuzzVolume(volume, 1, 450)).errors).toBeGreaterThan(200);
 });
