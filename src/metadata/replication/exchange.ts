@@ -306,7 +306,7 @@ export class Exchange {
    */
   private mayBeOldCopy({ answer }: Link, seen: Vector): boolean {
     const { owner, table } = this.options.metastore;
-    if (answer) return false;
+    if (answer || Object.keys(seen).length === 0) return false;
     const own = Object.keys(seen).filter((series) => series.startsWith(owner));
     return !table.has(Object.fromEntries([...own, ...marksIn(seen)].map((series) => [series, seen[series] ?? 0])));
   }

@@ -298,7 +298,7 @@ export class Members {
     const stillOlder = union(older, unknown).filter((uuid) => ![self, from, ...upgraded].includes(uuid));
     const quorum = this.learns(from) ? Number.POSITIVE_INFINITY : header.quorum;
     this.reportedQuorum = Math.min(this.reportedQuorum, quorum);
-    const all = union(members, [...upgraded, ...unknown]);
+    const all = union(members, [...upgraded, ...unknown, ...this.resignedIn(header).filter(isUpToDate)]);
     this.change({
       members: all,
       older: stillOlder,
@@ -311,6 +311,19 @@ export class Members {
         toldQuorum: header.quorum,
       }),
     });
+  }
+
+  /**
+   * Returns the former voters that an incomplete node must count because the sender still does.
+   *
+   * A complete voter stops counting a resigned one only when it has that one's changes, and others rely on this: a drain
+   * ends on it, and a full round may then do without the former voter. A new node, or one with a new disk, has never counted
+   * it. If it became complete like that, it could lack a change that only the former voter still has, and yet vouch for it.
+   */
+  private resignedIn({ removed = [] }: Header): string[] {
+    if (this.isComplete) return [];
+    const { view, isRemoved } = this.options;
+    return removed.filter((uuid) => uuid !== view().self && this.learns(uuid) && !isRemoved(uuid));
   }
 
   /** Returns the members that the sender still counts, and this node does not. They may have confirmed changes. */

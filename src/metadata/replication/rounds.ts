@@ -46,7 +46,7 @@ export interface RoundsOptions extends ReconfigurationOptions {
   readonly sync: Sync;
 }
 
-/** Fetches from all nodes while there is a reason. A round is *full* when all have answered. */
+/** Fetches from all nodes while there is a reason. A round is *full* when all have answered, or have handed over. */
 export class Rounds {
   readonly reconfiguration: Reconfiguration;
   private readonly options: RoundsOptions;
@@ -203,8 +203,8 @@ export class Rounds {
    * off for good. The node that was down would then never make a full round again, and no other voter could resign.
    *
    * That node gets the same changes from the successors instead. They have stopped counting the former voter because they
-   * have its changes, and this node has stored their answers in this round. It needs as many of them as a write needs copies,
-   * which the drain has waited for too.
+   * have its changes, also if they are new (`Members.resignedIn`), and this node has stored their answers in this round. It
+   * needs as many of them as a write needs copies, which the drain has waited for too.
    */
   private hasHandedOver({ uuid }: Link, answered: readonly Link[]): boolean {
     const { members, view } = this.options;

@@ -31,3 +31,38 @@ test("it goes on counting a resigned node whose changes fewer than a write quoru
   await wait(30_000);
   expect([1, 2, 3].map(votersAt)).toEqual(["1234", "1234", "123"]);
 });
+
+test("nodes with new disks wait for a resigned voter that has the only copy of a write", async () => {
+  const stage = await Stage.open({ nodes: 3, quorum: 2, needsMajority: true, staleReads: "auto" });
+  const { world, host, node, put, get, wait, until, links, heal, wipe, join } = stage;
+  await put(1, "a", "old");
+
+  // Node 1 answers the others, but gets none of their changes.
+  links((from, to, method) => {
+    const bringsChanges = (method === "fetch" && from === "1") || (method === "announce" && to === "1");
+    return bringsChanges ? "lost" : undefined;
+  });
+  await wait(3_000);
+  expect((await put(3, "a", "new")).answer).toBe("done");
+  host(3).draining.add("3");
+  await until(() => node(3).replicator.isLearner, 40_000);
+  void node(3).replicator.pendingHandover(); // tells the others
+  await wait(1_000);
+  world.stop(host(3));
+  await wipe(2);
+  heal();
+  join();
+  await wait(30_000);
+  const answersAt = async (...ids: number[]) => {
+    const answers = [];
+    for (const id of ids) answers.push((await get(id, "a")).answer);
+    return answers;
+  };
+  expect(await answersAt(1, 2, 4)).toEqual(["DONT_KNOW", "DONT_KNOW", "DONT_KNOW"]);
+
+  world.start(host(3));
+  await wait(30_000);
+  world.remove(host(3));
+  await wait(10_000);
+  expect(await answersAt(1, 2, 4)).toEqual(["new", "new", "new"]);
+});
