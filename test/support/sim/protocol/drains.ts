@@ -1,20 +1,14 @@
 import { FAULTS, type Outcome, outcomeOf, Schedule } from "./schedules.ts";
 import { type Host, World } from "./world.ts";
 
-/** All but three of 4 to 8 nodes drain under faults. Each is destroyed as soon as it has handed over its vote. */
+/** All but three of 4 to 8 nodes drain under faults, while others may join. Each is destroyed as soon as it has handed over its vote. */
 export function runWithDrains(seed: number): Promise<Outcome> {
   const nodes = 4 + (seed % 5);
   const needsMajority = seed % 2 === 0;
   const quorum = seed % 3 === 0 ? 3 : 2;
   const staleReads = needsMajority || 2 * quorum > nodes ? "auto" : "never";
   const world = new World({ seed, nodes, quorum, needsMajority, staleReads, removeEveryMs: 5_000 });
-  return outcomeOf(
-    world,
-    new DrainSchedule(
-      world,
-      FAULTS.filter((fault) => fault !== "wipe"),
-    ),
-  );
+  return outcomeOf(world, new DrainSchedule(world, [...FAULTS, "join"]));
 }
 
 class DrainSchedule extends Schedule {
@@ -42,8 +36,9 @@ class DrainSchedule extends Schedule {
     const { world } = this;
     this.isHealed = true;
     world.trouble = { loss: 0, lateness: 0 };
-    for (let seconds = 0; world.hosts.length > 3; seconds++) {
-      if (seconds === 60) return `the drain of node ${world.hosts[0]?.uuid} does not end`;
+    const stillDraining = () => world.hosts.find(({ uuid, draining }) => draining.has(uuid));
+    for (let seconds = 0; stillDraining(); seconds++) {
+      if (seconds === 60) return `the drain of node ${stillDraining()?.uuid} does not end`;
       await world.pass(1_000);
     }
     return super.recover();
