@@ -24,9 +24,11 @@ export class Reconfiguration {
     return this.wanted.includes(this.options.view().self);
   }
 
-  /** Whether nodes are about to apply or to resign, or still count a former voter. */
+  /** Whether nodes are about to apply or to resign, or still count a former voter or its quorum. */
   get isChanging(): boolean {
     const { members, exchange, view } = this.options;
+    // Fewer voters have a smaller majority, but writes wait for the former one until the next full round.
+    if (members.needsMajority && members.toldQuorum > members.quorum) return true;
     const { voters } = members;
     const { wanted } = this;
     const isLeaving = (uuid: string) => members.learns(uuid) || !view().node(uuid) || view().node(uuid)?.draining;

@@ -102,10 +102,11 @@ export const WITH_LEARNERS = {
     ZONED,
   ],
 
-  "machines with 4, 1 and 1 disks survive the loss of the large one": [
+  "machines with 4, 1 and 1 disks survive the loss of the large one, as soon as their voters are chosen": [
     6,
     2,
-    async ({ world, host, putIf, expect }) => {
+    async ({ world, host, putIf, until, expect }) => {
+      await until(() => world.voters.every(({ node }) => !node?.replicator.voting().isChanging));
       for (const id of [1, 2, 3, 4]) world.stop(host(id));
       await world.pass(2_000);
       expect((await putIf(5, "a", ["absent", "v1"])).answer === "done", "the upload fails");
