@@ -6,7 +6,7 @@ import { runSeed } from "../support/sim/run-seed.ts";
 Error.stackTraceLimit = 0;
 
 // `npm run sim -- --seed N` replays a seed. 1 is for objects, 4 for blobs. The nightly workflow runs many more.
-test.each(firstOrAll(1, [1, 4, 2, 3, 5, 6]))(
+test.each(firstOrAll(2, [1, 4, 2, 3, 5, 6]))(
   "with all faults of seed %i, a cluster loses nothing, returns no wrong byte, and completes its repair",
   async (seed) => {
     expect((await runSeed({ seed })).breaches).toEqual([]);

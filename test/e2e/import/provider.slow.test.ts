@@ -307,7 +307,7 @@ describe("every listed object arrives or is named", () => {
     expect((await importPartly(provider, cask)).totals).toMatchObject({ problems: 100, copied: 1 });
   });
 
-  nightly(test)("a source may say SlowDown five times in a row, and rewrite Accept-Encoding", async () => {
+  test("a source may say SlowDown five times in a row, and rewrite Accept-Encoding", async () => {
     provider.add(name, { a: "1" });
     let refusalsLeft = 5;
     provider.intercept = ({ key, headers }) => {
