@@ -202,15 +202,13 @@ export class Rounds {
    * more round. But its drain does not wait for a node that is down (`pendingHandover`), and afterwards it may be switched
    * off for good. The node that was down would then never make a full round again, and no other voter could resign.
    *
-   * That node gets the same changes from the successors instead. They have stopped counting the former voter because they
-   * have its changes, also if they are new (`Members.resignedIn`), and this node has stored their answers in this round. It
-   * needs as many of them as a write needs copies, which the drain has waited for too.
+   * That node gets the same changes from a successor instead. A complete voter has stopped counting the former one only if it
+   * has its changes, also if it is new (`Members.resignedIn`), and this node has stored its answer in this round.
    */
   private hasHandedOver({ uuid }: Link, answered: readonly Link[]): boolean {
     const { members, view } = this.options;
     if (view().node(uuid)?.live) return false;
-    const successors = answered.filter(({ answer }) => answer?.isComplete && members.isDroppedIn(answer.header, uuid));
-    return successors.length >= members.writeQuorum;
+    return answered.some(({ answer }) => answer?.isComplete && members.isDroppedIn(answer.header, uuid));
   }
 
   /**

@@ -1,6 +1,6 @@
 import { Stage } from "../../support/sim/protocol/stage.ts";
 
-/** Drains node 4 of 4, and cuts it off from some nodes at the moment when it resigns. */
+/** Drains node 4 of 4, and cuts it off from some nodes at the moment when it resigns. The others fetch its changes. */
 async function resignUnheardBy(unaware: string[]) {
   const stage = await Stage.open({ nodes: 4, quorum: 2, needsMajority: true, staleReads: "auto" });
   const { host, node, put, until, links, wait } = stage;
@@ -10,7 +10,7 @@ async function resignUnheardBy(unaware: string[]) {
   const isCut = (from: string, to: string) => from === "4" && unaware.includes(to);
   links((from, to) => (isCut(from, to) || isCut(to, from) ? "lost" : undefined));
   await put(3, "b", "v1");
-  await wait(10_000);
+  await wait(1_500); // too short for gossip to declare node 4 dead
   const votersAt = (id: number) => node(id).replicator.voting().voters.toSorted().join("");
   return { ...stage, votersAt };
 }
@@ -25,11 +25,16 @@ test("a node that has missed a handover stops counting the drained node without 
   expect((await get(1, "a")).answer).toBe("v1");
 });
 
-test("it goes on counting a resigned node whose changes fewer than a write quorum have fetched", async () => {
-  const { world, host, wait, votersAt } = await resignUnheardBy(["1", "2"]);
+test("one successor is enough for that, so a new disk becomes complete although the drained node was never removed", async () => {
+  const { world, host, node, put, get, wait, wipe, votersAt } = await resignUnheardBy(["1", "2"]);
   world.stop(host(4));
+  await wipe(2);
   await wait(30_000);
-  expect([1, 2, 3].map(votersAt)).toEqual(["1234", "1234", "123"]);
+  expect([1, 2, 3].map(votersAt)).toEqual(["123", "123", "123"]);
+  expect(node(2).replicator.provides("completeCopy")).toBe(true);
+
+  world.stop(host(3));
+  expect([(await get(2, "a")).answer, (await put(1, "a", "v2")).answer]).toEqual(["v1", "done"]);
 });
 
 test("nodes with new disks wait for a resigned voter that has the only copy of a write", async () => {
