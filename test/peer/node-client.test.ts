@@ -1,5 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { NodeClient, UuidConflict } from "../../src/peer/node-client.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { isPending } from "../support/fakes/stub.ts";
@@ -57,6 +58,20 @@ test("keeps the path of a base URL", async () => {
   };
   await client.exchange(`${url}/behind/a/proxy`, own);
   expect(seen).toBe("/behind/a/proxy/heartbeat/");
+});
+
+test("only its own deadline ends a request to a node that pauses before its headers and within its body", async () => {
+  const pauseMs = 1_200; // undici checks its own timeouts about once a second
+  answer = async (_req, res) => {
+    const body = JSON.stringify(nodeInfoOf("b"));
+    await sleep(pauseMs);
+    res.write(body.slice(0, 1));
+    await sleep(pauseMs);
+    res.end(body.slice(1));
+  };
+  const patient = new NodeClient({ nodeSecret: () => "secret", authorities: undefined, clock: new ManualClock() });
+  expect(await patient.exchange(url, own)).toEqual(nodeInfoOf("b"));
+  await patient.close();
 });
 
 test("rejects with FORBIDDEN after a 403, and says what to compare", async () => {
