@@ -32,8 +32,10 @@ const firstSeed = numberIn("seed") ?? numberIn("first") ?? 1;
 const lastSeed = numberIn("seed") ?? Number.POSITIVE_INFINITY;
 const maxOperations = numberIn("operations") ?? Number.POSITIVE_INFINITY;
 const maxSeconds = numberIn("seconds") ?? (values.operations || values.seed ? Number.POSITIVE_INFINITY : 60);
-const roundOperations = numberIn("round") ?? 5_000;
 const topologies = namesIn("topology", TOPOLOGIES) ?? TOPOLOGIES;
+// A short run has a round on each topology too, because some operations need several machines.
+const leastRoundsCount = values.seed ? 1 : topologies.length;
+const roundOperations = numberIn("round") ?? Math.min(5_000, Math.ceil(maxOperations / leastRoundsCount));
 const slow = namesIn("slow", SCARCITIES) ?? [];
 const without = namesIn("without", OPERATION_NAMES) ?? [];
 
