@@ -24,12 +24,13 @@ fi
 if [ "${1-}" = slow ]; then
   nightly='--testPathIgnorePatterns=[.]nightly[.]slow[.]'
   [ "${LONG_RUN-}" != 1 ] || nightly=''
-  # The ways to install cask take minutes, and need no cores of their own.
-  node $heap node_modules/jest/bin/jest.js $nightly --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
+  # Some of these wait for timers, disks or npm, so three files share two cores.
+  node $heap node_modules/jest/bin/jest.js --maxWorkers=3 $nightly \
+    --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
   # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
   paced='test/e2e/(node/rolling-restart|placement/placement)[.]nightly[.]'
   [ "${LONG_RUN-}" != 1 ] || jest --runInBand -- "$paced"
-  # Many of these wait for timers of real nodes, so three files share two cores.
+  # Many of these wait for timers of real nodes.
   exec jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts $nightly \
     --testPathIgnorePatterns="test/e2e/deploy/package|$paced" -- "test/e2e/.*$slow"
 fi
