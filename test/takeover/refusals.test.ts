@@ -67,6 +67,13 @@ test("a refusal has a bounded length, and names can't forge its lines", () => {
   );
 });
 
+test("a single damaged object stops the start, unless the operator accepts leaving it out", () => {
+  const problems = new Problems();
+  problems.add("docs/a", "it is damaged");
+  expect(() => problems.assertAcceptable("/data", false)).toThrow("CASK_TAKEOVER_PARTIAL");
+  expect(() => problems.assertAcceptable("/data", true)).not.toThrow();
+});
+
 test("a file that cask may not read is never left out as damaged", () => {
   const problems = new Problems();
   problems.add("docs/a", Object.assign(new Error("permission denied"), { code: "EACCES", syscall: "open" }));

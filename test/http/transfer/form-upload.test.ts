@@ -106,6 +106,8 @@ test("extracts a medium file as it arrives if no pooled buffer is free", async (
   const file = randomBytes(500_000);
   expect((await fileOf(form([part(FILE, file), END]))).equals(file)).toBe(true);
   await expect(fileOf(form([part(FILE, file)]))).rejects.toMatchObject({ code: "BAD_REQUEST" });
+  const cutAfterFile = form([part(FILE, file), part('name="more"', randomBytes(200_000), "")]);
+  await expect(fileOf(cutAfterFile)).rejects.toMatchObject({ code: "BAD_REQUEST" });
   for (const writer of taken) writer.discard();
 });
 

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { fstatSync } from "node:fs";
+import fs, { fstatSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -61,6 +61,19 @@ test.each([
   endWrite(loan);
   loan.onBorrowerDone();
   await closed;
+});
+
+test("a recall during the system call waits for the thread, and counts the bytes of that write", async () => {
+  const loan = lend();
+  const { writeSync } = fs;
+  const spy = jest.spyOn(fs, "writeSync").mockImplementationOnce((fd, bytes) => {
+    loan.recall();
+    return writeSync(fd, bytes);
+  });
+  expect(() => writeBorrowed(loan.borrowed, Buffer.from("one"))).toThrow("recalled");
+  spy.mockRestore();
+  loan.onBorrowerDone();
+  expect(await loan.ended).toBe(3);
 });
 
 test("the connection is closed if the thread dies during a write", async () => {
