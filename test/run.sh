@@ -24,15 +24,14 @@ fi
 if [ "${1-}" = slow ]; then
   nightly='--testPathIgnorePatterns=[.]nightly[.]slow[.]'
   [ "${LONG_RUN-}" != 1 ] || nightly=''
-  # Some of these wait for timers, disks or npm, so three files share two cores.
-  node $heap node_modules/jest/bin/jest.js --maxWorkers=3 $nightly \
-    --testPathIgnorePatterns='test/e2e/(?!deploy/package)' -- "$slow"
+  # Some of these wait for timers or disks, so three files share two cores.
+  node $heap node_modules/jest/bin/jest.js --maxWorkers=3 $nightly --testPathIgnorePatterns=test/e2e -- "$slow"
   # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
   paced='test/e2e/(node/rolling-restart|placement/placement)[.]nightly[.]'
   [ "${LONG_RUN-}" != 1 ] || jest --runInBand -- "$paced"
   # Many of these wait for timers of real nodes.
   exec jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts $nightly \
-    --testPathIgnorePatterns="test/e2e/deploy/package|$paced" -- "test/e2e/.*$slow"
+    --testPathIgnorePatterns="$paced" -- "test/e2e/.*$slow"
 fi
 
 # The build checks the types of the source. Tests with real processes start its output.

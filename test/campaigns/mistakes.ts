@@ -114,7 +114,7 @@ function copyOfProject(): string {
 
 function isChosen(test: string): boolean {
   if (!test.includes(".slow.")) return true;
-  return values.slow && !test.includes(".nightly.") && !test.startsWith("test/e2e/deploy/package.");
+  return values.slow && !test.includes(".nightly.");
 }
 
 /** Returns the chosen test files, with what each reaches. Processes and threads are not measured. */

@@ -1,11 +1,12 @@
+import { firstOrAll } from "../support/long-run.ts";
 import { runCapacity } from "../support/sim/capacity/run-capacity.ts";
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
 
 // `npm run campaign capacity` runs more, and requires all events.
-test("nearly full clusters keep their data, resume uploads and come to rest in five seeds", async () => {
+test("nearly full clusters keep their data, resume uploads and come to rest", async () => {
   const happened: string[] = [];
-  for (const seed of [1, 2, 13, 14, 35]) {
+  for (const seed of firstOrAll(3, [1, 2, 35, 13, 14])) {
     const { problem, events } = await runCapacity(seed);
     expect({ seed, problem }).toEqual({ seed, problem: null });
     happened.push(...events.keys());

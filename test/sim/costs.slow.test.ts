@@ -112,7 +112,7 @@ describe.each(RATES)("repair at %s/s sends little more than the minimum", (rate)
   });
 });
 
-test.each(["is paused", "can't reach the new drive", "is killed"])(
+test.each(firstOrAll(1, ["is killed", "is paused", "can't reach the new drive"]))(
   "a second sender steps in soon if the first %s",
   async (fault) => {
     const site = new BlobSite({ seed: 1, nodes: 3 });

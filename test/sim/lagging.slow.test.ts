@@ -1,3 +1,4 @@
+import { firstOrAll } from "../support/long-run.ts";
 import type { Event } from "../support/sim/lagging/events.ts";
 import { runLagging } from "../support/sim/lagging/run-lagging.ts";
 
@@ -12,7 +13,7 @@ const RUNS: { situation: string; seed: number; expected: Event[] }[] = [
 ];
 
 // `npm run campaign lagging` runs more.
-test.each(RUNS)(
+test.each(firstOrAll(2, RUNS.toReversed()))(
   "a cluster $situation answers as a single node does",
   async ({ seed, expected }) => {
     const { problem, events } = await runLagging(seed);

@@ -27,7 +27,7 @@ test.each(CLOSE_RACES)(
 );
 
 // `npm run campaign races` runs all pairs.
-test(
+nightly(test)(
   "each pair of a sample ends as one of the serial orders",
   async () => {
     const { problem, events } = await runRaces(1);

@@ -100,32 +100,35 @@ for (const version of new Set(firstOrAll(2, [oldest, newest, lowestPin]))) {
       },
     );
 
-    test("`cask put` streams a file, and announces the whole size of one above 4 GiB", async () => {
-      const sizes: number[] = [];
-      const server = createServer(async (req, res) => {
-        if (req.url === "/files/") return void res.end(JSON.stringify({ buckets: ["docs"] }));
-        const size = Number(req.headers["content-length"]);
-        const hash = createHash("sha1");
-        sizes.push(size);
-        if (size > 2 ** 32) return void res.writeHead(403, { connection: "close" }).end();
-        for await (const chunk of req) hash.update(chunk);
-        res.end(JSON.stringify({ size, sha1: hash.digest("hex") }));
-      }).listen(0, "127.0.0.1");
-      await once(server, "listening");
-      const put = async (size: number) => {
-        await writeFile(join(folder, "sparse"), "x");
-        await truncate(join(folder, "sparse"), size);
-        const { port } = server.address() as AddressInfo;
-        return cask(program as string, `http://127.0.0.1:${port}`, "put", "sparse", "docs/");
-      };
-      try {
-        expect(await put(400 * MIB)).toBeLessThan(200);
-        await expect(put(2 ** 32 + MIB)).rejects.toMatchObject({ code: 1 });
-        expect(new Set(sizes)).toEqual(new Set([400 * MIB, 2 ** 32 + MIB]));
-      } finally {
-        server.close();
-      }
-    });
+    (version === oldest ? test : nightly(test))(
+      "`cask put` streams a file, and announces the whole size of one above 4 GiB",
+      async () => {
+        const sizes: number[] = [];
+        const server = createServer(async (req, res) => {
+          if (req.url === "/files/") return void res.end(JSON.stringify({ buckets: ["docs"] }));
+          const size = Number(req.headers["content-length"]);
+          const hash = createHash("sha1");
+          sizes.push(size);
+          if (size > 2 ** 32) return void res.writeHead(403, { connection: "close" }).end();
+          for await (const chunk of req) hash.update(chunk);
+          res.end(JSON.stringify({ size, sha1: hash.digest("hex") }));
+        }).listen(0, "127.0.0.1");
+        await once(server, "listening");
+        const put = async (size: number) => {
+          await writeFile(join(folder, "sparse"), "x");
+          await truncate(join(folder, "sparse"), size);
+          const { port } = server.address() as AddressInfo;
+          return cask(program as string, `http://127.0.0.1:${port}`, "put", "sparse", "docs/");
+        };
+        try {
+          expect(await put(400 * MIB)).toBeLessThan(200);
+          await expect(put(2 ** 32 + MIB)).rejects.toMatchObject({ code: 1 });
+          expect(new Set(sizes)).toEqual(new Set([400 * MIB, 2 ** 32 + MIB]));
+        } finally {
+          server.close();
+        }
+      },
+    );
 
     if (version === newest) testInternals(program as string);
   });
@@ -144,7 +147,7 @@ function testInternals(program: string): void {
     expect(flags.filter((flag) => !known.includes(`  ${flag.replace("--no-", "--")} (`))).toEqual([]);
   });
 
-  test("a server with two drives shares its port among them, and spells ETag as Amazon does", async () => {
+  nightly(test)("a server with two drives shares its port among them, and spells ETag as Amazon does", async () => {
     for (const drive of ["drive1", "drive2"]) mkdirSync(join(folder, drive));
     const env = { MINIO_DEFAULT_BUCKETS: "docs:download" };
     try {

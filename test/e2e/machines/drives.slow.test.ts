@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
 import { MIB } from "../../../src/core/limits.ts";
+import { nightly } from "../../support/long-run.ts";
 import { alone, withUrls } from "../../support/machines/commands.ts";
 import { Fleet } from "../../support/machines/fleet.ts";
 import { type Machine, ROOT, whyNoMachines } from "../../support/machines/machine.ts";
@@ -45,7 +46,7 @@ async function recovered(machine: Machine, nodeCount: number): Promise<void> {
   });
 }
 
-(reason ? test.skip : test)(
+nightly(reason ? test.skip : test)(
   "the console address serves while the first drive hangs, refuses writes, or is gone",
   async () => {
     const machine = fleet.add(3);

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import { firstOrAll } from "../../support/long-run.ts";
+import { firstOrAll, nightly } from "../../support/long-run.ts";
 import {
   accessibilityProblems,
   CHROMIUM,
@@ -208,7 +208,7 @@ async function hold(url: RegExp) {
       expect(await storedNames()).toHaveLength(6);
     });
 
-    test("finds a file by a part of its name, makes it public, renames it, and copies it", async () => {
+    nightly(test)("finds a file by a part of its name, makes it public, renames it, and copies it", async () => {
       await openWith(["f/my-Cat", "dog"]);
       await type(field("Search in this folder"), "cat");
       await follow(button("Search"));
@@ -270,7 +270,7 @@ async function hold(url: RegExp) {
       expect(String(status)).toMatch(/^401|INVALID_AUTH_CREDENTIALS/);
     });
 
-    test("creates a bucket, changes all its settings, and deletes it", async () => {
+    nightly(test)("creates a bucket, changes all its settings, and deletes it", async () => {
       await page.goto(`${node.url}/files/`);
       await type(page.getByLabel("New bucket"), bucket);
       await follow(button("Create bucket"));

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import type { Browser, Page } from "playwright-core";
 import { operations } from "../../../src/console/dashboard/operations.ts";
 import type { Status } from "../../../src/serving/status/status.ts";
-import { firstOrAll, nightly } from "../../support/long-run.ts";
+import { nightly } from "../../support/long-run.ts";
 import { accessibilityProblems, CHROMIUM, launchBrowser, menuOf, openPage } from "../../support/processes/browser.ts";
 import { eventually, type NodeProcess, ProcessCluster, SECRET } from "../../support/processes/processes.ts";
 
@@ -160,7 +160,7 @@ async function untilHealthy(page: Page, timeout: number): Promise<void> {
     "/upload/",
     "/join/",
   ];
-  test.each(firstOrAll(1, [390, 1280]))(
+  nightly(test).each([390, 1280])(
     "all pages are accessible and fit into %i pixels",
     async (width) => {
       const options = { viewport: { width, height: 800 }, bypassCSP: true }; // for axe

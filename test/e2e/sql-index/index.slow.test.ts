@@ -44,30 +44,34 @@ const STORED_WITHIN_MS = 25_000;
     await Promise.all([working, ...clients]);
   }
 
-  test("has all replicas after the server was stopped, killed or frozen, and requests go on meanwhile", async () => {
-    await underLoad(untilStored(50));
-    await untilIndexed(cluster, query);
-    const faults = [
-      async () => {
-        await postgres.stop();
-        await untilStored(200);
-        await postgres.resume();
-      },
-      async () => {
-        await postgres.stop("SIGQUIT");
-        await postgres.resume();
-      },
-      async () => {
-        postgres.freeze();
-        await untilStored(200);
-        postgres.freeze("SIGCONT");
-      },
-    ];
-    for (const fault of faults) {
-      await underLoad(fault());
+  nightly(test)(
+    "has all replicas after the server was stopped, killed or frozen, and requests go on meanwhile",
+    async () => {
+      await underLoad(untilStored(50));
       await untilIndexed(cluster, query);
-    }
-  }, 240_000);
+      const faults = [
+        async () => {
+          await postgres.stop();
+          await untilStored(200);
+          await postgres.resume();
+        },
+        async () => {
+          await postgres.stop("SIGQUIT");
+          await postgres.resume();
+        },
+        async () => {
+          postgres.freeze();
+          await untilStored(200);
+          postgres.freeze("SIGCONT");
+        },
+      ];
+      for (const fault of faults) {
+        await underLoad(fault());
+        await untilIndexed(cluster, query);
+      }
+    },
+    240_000,
+  );
 
   nightly(test)(
     "has all replicas after it was restored from an old backup",

@@ -1,12 +1,11 @@
 import { execFile } from "node:child_process";
-import { firstOrAll } from "../../support/long-run.ts";
 import { whyNoMachines } from "../../support/machines/machine.ts";
 
 const reason = whyNoMachines();
 if (reason) console.log(`parallel use: skipped, ${reason}`);
 
 /** These wait for real timeouts, which would add a minute to each round. */
-const LEFT_TO_NIGHTLY = "poll-after-download,rolling-restart";
+const LEFT_TO_CAMPAIGN = "poll-after-download,rolling-restart";
 
 /** The clients are much faster outside Jest, so that more of their requests overlap. Resolves with the report of a failure. */
 function runCampaign(args: string[]): Promise<string | null> {
@@ -17,16 +16,14 @@ function runCampaign(args: string[]): Promise<string | null> {
   });
 }
 
-(reason ? test.skip : test).each(
-  firstOrAll(1, [
-    { topology: "three-nodes", seed: "3" },
-    { topology: "one-drive", seed: "1" },
-    { topology: "four-drives", seed: "2" },
-  ]),
-)(
+(reason ? test.skip : test).each([
+  { topology: "three-nodes", seed: "3" },
+  { topology: "one-drive", seed: "1" },
+  { topology: "four-drives", seed: "2" },
+])(
   "a round of parallel use on $topology causes no violation",
   async ({ topology, seed }) => {
-    const args = ["--topology", topology, "--seed", seed, "--round", "600", "--without", LEFT_TO_NIGHTLY];
+    const args = ["--topology", topology, "--seed", seed, "--round", "600", "--without", LEFT_TO_CAMPAIGN];
     expect(await runCampaign(args)).toBeNull();
   },
   600_000,

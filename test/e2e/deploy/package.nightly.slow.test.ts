@@ -4,7 +4,6 @@ import { cp, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
-import { firstOrAll, nightly } from "../../support/long-run.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -85,7 +84,7 @@ const SOURCES = [
   ["a git URL", async () => `git+file://${clone}`],
 ] as const;
 
-describe.each(firstOrAll(1, SOURCES))("installed from %s", (_name, source) => {
+describe.each(SOURCES)("installed from %s", (_name, source) => {
   let cwd = "";
   beforeAll(async () => {
     cwd = await folders.make();
@@ -121,7 +120,7 @@ describe.each(firstOrAll(1, SOURCES))("installed from %s", (_name, source) => {
   });
 });
 
-nightly(test)("the steps of the Dockerfile make a node that passes its health check", async () => {
+test("the steps of the Dockerfile make a node that passes its health check", async () => {
   const dockerfile = await read("Dockerfile");
   const roots: Record<string, string> = {};
   let root = "";
