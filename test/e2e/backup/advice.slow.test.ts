@@ -128,7 +128,10 @@ test("the advice after a mass deletion and the loss of all disks brings back obj
   const restore = commandIn(notice, "cask restore");
   const question = (await inShell(replacement, restore)).output;
   const list = `${commandIn(question, "cask backup list")} ${target}`;
-  expect(await succeeding(replacement, `${list} --points`)).toMatch(/ 3 {2}--snapshot/);
+  // A round may fall between the deletions, which then belong to two restore points.
+  const points = await succeeding(replacement, `${list} --points`);
+  const removedCounts = [...points.matchAll(/(\d+) {2}--snapshot/g)].map(([, count]) => Number(count));
+  expect(removedCounts.reduce((sum, count) => sum + count, 0)).toBe(3);
   expect(await succeeding(replacement, `${list} ${offeredIn(question)[1]}`)).toContain("exports/a");
   for (const options of offeredIn(question)) await succeeding(replacement, `${restore} ${options}`);
   expect(await statusOf(replacement, "GET /exports/a")).toBe(200);
