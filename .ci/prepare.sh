@@ -35,14 +35,10 @@ install_tools() {
   stage "install tools" .ci/install-tools "$tools" "${tool_options[@]}"
 }
 
-# run_campaign NAME OPTIONS...
-run_campaign() {
-  local name=$1
-  shift
-  NODE_PATH="$tools/js/node_modules" timeout "${campaign_timeout:-5m}" npm run --silent campaign "$name" -- "$@"
-}
-
 # campaign NAME OPTIONS...: a stage that runs a campaign.
 campaign() {
-  stage "campaign $1" run_campaign "$@"
+  local name=$1
+  shift
+  NODE_PATH="$tools/js/node_modules" stage "campaign $name" \
+    timeout "${campaign_timeout:-5m}" npm run --silent campaign "$name" -- "$@"
 }

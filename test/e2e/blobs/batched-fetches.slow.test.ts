@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
+import { nightly } from "../../support/long-run.ts";
 import { type NodeProcess, ProcessCluster, post } from "../../support/processes/processes.ts";
 import { fetchWithoutStall } from "../../support/processes/stalls.ts";
 import { DAMAGES_OF_RECORDS, findRecord } from "../../support/storage/segment-records.ts";
@@ -62,11 +63,15 @@ test("returns the right small blobs in batches, and handles large, absent and da
   expect(await batchesAskedOf(owner)).toBeGreaterThan(0);
 }, 60_000);
 
-test("returns all blobs to many clients while one of two owners is suspended", async () => {
-  cluster = await ProcessCluster.start(4, { ...SETTINGS, CASK_REPLICATION: "2", CASK_MAX_REPLICATION: "2" });
-  const blobs = await storeMany(200);
-  await fetchAll(cluster.node(0), [...blobs.keys()]);
-  cluster.node(3).signal("SIGSTOP");
-  const answers = await fetchAll(cluster.node(0), [...blobs.keys()], cluster.nodes.slice(0, 3));
-  for (const [key, bytes] of blobs) expect(answers.get(key)?.bytes.equals(bytes)).toBe(true);
-}, 60_000);
+nightly(test)(
+  "returns all blobs to many clients while one of two owners is suspended",
+  async () => {
+    cluster = await ProcessCluster.start(4, { ...SETTINGS, CASK_REPLICATION: "2", CASK_MAX_REPLICATION: "2" });
+    const blobs = await storeMany(200);
+    await fetchAll(cluster.node(0), [...blobs.keys()]);
+    cluster.node(3).signal("SIGSTOP");
+    const answers = await fetchAll(cluster.node(0), [...blobs.keys()], cluster.nodes.slice(0, 3));
+    for (const [key, bytes] of blobs) expect(answers.get(key)?.bytes.equals(bytes)).toBe(true);
+  },
+  60_000,
+);

@@ -1,6 +1,6 @@
 import { deriveGossipKey } from "../../../src/gossip/wire/encryption.ts";
 import { MemberlistPeer, whyNoMemberlist } from "../../support/gossip/memberlist-peer.ts";
-import { firstOrAll } from "../../support/long-run.ts";
+import { firstOrAll, nightly } from "../../support/long-run.ts";
 import {
   eventually,
   type NodeProcess,
@@ -155,21 +155,25 @@ withGo.each(CASES)("with two nodes of Go's memberlist, $name, profile $profile",
   const areDeathsQuick = profile !== "wan";
 
   if (areDeathsQuick)
-    test("a killed Go node is dead within the calculated time, and alive after it rejoins with the same name", async () => {
-      const port = (go[1].address as string).split(":")[1] as string;
-      await go[1].kill();
-      await until("the cask node sees it as dead", stateIs("go-2", "dead"), 20_000);
-      const join = (await ours.status()).gossip?.address as string;
-      go[1] = await MemberlistPeer.start({
-        name: "go-2",
-        profile,
-        meta: caskMeta("go-2"),
-        port,
-        join,
-        ...flags,
-      });
-      await until("it is alive again", stateIs("go-2", "alive"));
-    }, 40_000);
+    nightly(test)(
+      "a killed Go node is dead within the calculated time, and alive after it rejoins with the same name",
+      async () => {
+        const port = (go[1].address as string).split(":")[1] as string;
+        await go[1].kill();
+        await until("the cask node sees it as dead", stateIs("go-2", "dead"), 20_000);
+        const join = (await ours.status()).gossip?.address as string;
+        go[1] = await MemberlistPeer.start({
+          name: "go-2",
+          profile,
+          meta: caskMeta("go-2"),
+          port,
+          join,
+          ...flags,
+        });
+        await until("it is alive again", stateIs("go-2", "alive"));
+      },
+      40_000,
+    );
 
   test("a Go node that leaves is shown as left", async () => {
     go[1].command("leave");
@@ -177,14 +181,18 @@ withGo.each(CASES)("with two nodes of Go's memberlist, $name, profile $profile",
   });
 
   if (areDeathsQuick)
-    test("a killed cask node is dead, and alive after a restart", async () => {
-      const again = { CASK_NEIGHBORS: go[0].address as string };
-      await ours.kill();
-      // The maximum suspicion timeout, because no other node can confirm it.
-      await until("the Go node sees it as dead", async () => (await go[0].stateOf("node0")) === "dead", 30_000);
-      ours.start(again);
-      await until("the cask node is alive again", async () => (await go[0].stateOf("node0")) === "alive");
-    }, 80_000);
+    nightly(test)(
+      "a killed cask node is dead, and alive after a restart",
+      async () => {
+        const again = { CASK_NEIGHBORS: go[0].address as string };
+        await ours.kill();
+        // The maximum suspicion timeout, because no other node can confirm it.
+        await until("the Go node sees it as dead", async () => (await go[0].stateOf("node0")) === "dead", 30_000);
+        ours.start(again);
+        await until("the cask node is alive again", async () => (await go[0].stateOf("node0")) === "alive");
+      },
+      80_000,
+    );
 
   test("a cask node that is stopped is shown as left", async () => {
     expect(await ours.stop()).toBe(0);
