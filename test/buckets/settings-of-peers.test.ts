@@ -25,7 +25,7 @@ async function whileBehind(acl: Acl, change: (peer: ObjectNode) => Promise<unkno
     const sources = { key: [], anonymous: [], bucket: statements.statements("docs") };
     return evaluate(sources, { action: "s3:GetObject", bucket: "docs", scope: "a", file: {} }, {}).isAllowed;
   }
-  return { requests: a.objects.bucketRequests, b, network, finish, isPublic };
+  return { requests: a.objects.bucketRequests, b, network, finish, isPublic, statements };
 }
 
 const setAcl = (acl: Acl) => (peer: ObjectNode) => peer.objects.bucketRequests.set("docs", { acl });
@@ -44,6 +44,19 @@ test("a grant ends when no peer confirms it any more", async () => {
   expect(await isPublic()).toBe(true);
   network.answer = () => Promise.reject(new CaskError("PEER_FAILED", "it is down"));
   expect(await isPublic()).toBe("unknown");
+});
+
+test("public ACLs stay ignored when the peer that has reported it is gone", async () => {
+  const enforceOwner = (peer: ObjectNode) =>
+    peer.objects.bucketRequests.set("docs", { ownership: "BucketOwnerEnforced" });
+  const { network, isPublic, statements } = await whileBehind("private", enforceOwner);
+  const honorsAcls = () => statements.statements("docs").some(({ objectAcl }) => objectAcl);
+  expect(honorsAcls()).toBe(true);
+  await isPublic();
+  expect(honorsAcls()).toBe(false);
+  network.answer = () => Promise.reject(new CaskError("PEER_FAILED", "it is down"));
+  expect(await isPublic()).toBe("unknown");
+  expect(honorsAcls()).toBe(false);
 });
 
 test("a grant never applies without the restriction that came with it", async () => {

@@ -59,6 +59,18 @@ export const MUTANTS: readonly Mutant[] = [
     test: "test/blobs/replicate.test.ts",
   },
   {
+    name: "refill-obeys-block",
+    what: "a node that is refilling its metadata forgets a peer's public access block when that peer fails",
+    edits: [
+      {
+        file: "src/buckets/bucket-statements.ts",
+        from: "ignoresAcls: ignoresPublicAcls(settings)",
+        to: "ignoresAcls: false",
+      },
+    ],
+    test: "test/buckets/settings-of-peers.test.ts",
+  },
+  {
     name: "plaintext-secret",
     what: "each drive holds the cluster secret in the clear, although there is a master key",
     edits: [{ file: "src/encryption/secret-file.ts", from: "const lines = keyring.isEmpty", to: "const lines = true" }],

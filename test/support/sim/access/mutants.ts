@@ -41,11 +41,6 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     ["buckets/bucket-requests.ts", "await this.set(bucket, needed, { basedOn: settings });", ""],
   ],
   [
-    "refill-obeys-block",
-    "a node that is refilling its metadata ignores the public access block",
-    ["buckets/bucket-statements.ts", "ignoresAcls: ignoresPublicAcls(settings)", "ignoresAcls: false"],
-  ],
-  [
     "policy-identity",
     "sessions of a removed policy get the built-in one",
     ["access/temporary-credentials.ts", "stored.policyIdOf(name)", '""'],
