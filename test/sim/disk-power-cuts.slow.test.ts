@@ -25,7 +25,7 @@ describe("power cuts at random calls", () => {
     );
     expect(faults).toEqual([]);
     if (only === undefined) {
-      expect(acknowledged).toBeGreaterThan(5 * SEEDS.length);
+      expect(acknowledged).toBeGreaterThan(2_000);
       const calls = [
         "rename stage",
         "sync sha1",

@@ -203,7 +203,7 @@ export class Rounds {
    * off for good. The node that was down would then never make a full round again, and no other voter could resign.
    *
    * That node gets the same changes from a successor instead. A complete voter has stopped counting the former one only if it
-   * has its changes, also if it is new (`Members.resignedIn`), and this node has stored its answer in this round.
+   * has its changes, even if it is new (`Members.resignedIn`), and this node has stored its answer in this round.
    */
   private hasHandedOver({ uuid }: Link, answered: readonly Link[]): boolean {
     const { members, view } = this.options;
