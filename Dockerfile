@@ -5,17 +5,17 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci
 COPY tsconfig.json tsconfig.build.json LICENSE ./
 COPY src src
-COPY deploy/bundle.mjs deploy/
+COPY deploy/build.sh deploy/link-node.sh deploy/bundle.mjs deploy/
 # docker build --build-arg CASK_COMMIT="$(git rev-parse --short HEAD)" … shows the commit beside the version.
 ARG CASK_COMMIT
 # COPY keeps the modes of the clone, which a strict umask closes to other users.
 RUN npm run build && chmod -R a+rX dist
 
-# Without development packages.
+# Without development packages. --include replaces the list in .npmrc, which would win over --omit.
 FROM node:24-bookworm-slim AS modules
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
-RUN npm ci --omit=dev && npm cache clean --force
+RUN npm ci --omit=dev --include=optional && npm cache clean --force
 
 FROM node:24-bookworm-slim
 # Like MinIO, cask trusts the certificate authorities in /etc/ssl/certs.

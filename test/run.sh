@@ -34,8 +34,11 @@ if [ "${1-}" = slow ]; then
     --testPathIgnorePatterns="$paced" -- "test/e2e/.*$slow"
 fi
 
-# The build checks the types of the source. Tests with real processes start its output.
-[ "${SKIP_BUILD-}" = 1 ] || npm run --silent build
+# Tests with real processes start the output of the build. CI has made it already, and has checked all types.
+if [ "${SKIP_BUILD-}" != 1 ]; then
+  sh deploy/build.sh
+  tsc -p tsconfig.build.json --noEmit
+fi
 npm run --silent lint
 tsc -p tsconfig.browser.json
 
