@@ -69,6 +69,8 @@ interface SharedFetch {
 export class Get {
   private readonly options: GetOptions;
   private readonly inFlight = new Map<Key, SharedFetch>();
+  /** For each running quick read, the callers that have joined it. */
+  private readonly quickReads = new Map<Key, Array<(result: OpenedWhole | Tried) => void>>();
   private readonly tried = new LRUCache<Key, Tried>({ max: TRIED_MAX_COUNT });
 
   constructor(options: GetOptions) {
@@ -170,7 +172,24 @@ export class Get {
     return opened.sizeBytes;
   }
 
+  /** Concurrent callers share one read. Otherwise they would queue up on a slow disk, each for the same bytes. */
   private async tryQuickRead(key: Key, fingerprint?: string): Promise<OpenedWhole | Tried> {
+    const running = this.quickReads.get(key);
+    if (running) return new Promise((resolve) => running.push(resolve));
+    const joined: Array<(result: OpenedWhole | Tried) => void> = [];
+    this.quickReads.set(key, joined);
+    let result: OpenedWhole | Tried = { slow: null };
+    try {
+      result = await this.readQuickly(key, fingerprint);
+      return result;
+    } finally {
+      this.quickReads.delete(key);
+      // The others get their references first, because this caller may release the bytes at once.
+      for (const resolve of joined) resolve("bytes" in result ? sharedWhole(result) : result);
+    }
+  }
+
+  private async readQuickly(key: Key, fingerprint?: string): Promise<OpenedWhole | Tried> {
     const { mayBeHere, readOwn, cache, onFetched } = this.options;
     const bytes = mayBeHere(key) ? await readOwn(key, GET_HEDGE_MS, fingerprint) : await this.readTogether(key);
     if (!Buffer.isBuffer(bytes)) return bytes ?? { slow: null };

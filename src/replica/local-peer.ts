@@ -39,6 +39,7 @@ import { Fingerprints, fingerprintOf } from "./fingerprints.ts";
 import { FooterCheck } from "./footer.ts";
 import { InTransit } from "./in-transit.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
+import { ReadDeadlines } from "./read-deadlines.ts";
 import { ReplicaReader } from "./replica-reader.ts";
 import { isStage, stageInTime } from "./staged-upload.ts";
 import { TrimMarks } from "./trim-marks.ts";
@@ -76,6 +77,7 @@ export class LocalPeer implements Peer {
   readonly marks = new TrimMarks();
   readonly inTransit = new InTransit();
   private readonly reader: ReplicaReader;
+  private readonly deadlines: ReadDeadlines;
   private readonly footers = new FooterCheck();
   /** When each replica last matched its key. With `max` all entries would be allocated at once. */
   private readonly verifiedTimes = new LRUCache<Key, number>({
@@ -88,12 +90,14 @@ export class LocalPeer implements Peer {
   constructor(options: LocalPeerOptions) {
     this.options = { ...options, clock: patient(options.clock) };
     this.uuid = options.uuid;
+    this.deadlines = new ReadDeadlines(this.options.clock);
     this.reader = new ReplicaReader({
       uuid: options.uuid,
       fingerprints: options.fingerprints ?? new Fingerprints(),
       open: (key) => this.open(key),
       inTime: (work, ms) => this.withTimeout(work, ms),
-      inTimeChunks: (chunks) => this.inTimeChunks(chunks),
+      readInTime: (key, read) => this.readInTime(key, read),
+      inTimeChunks: (key, chunks) => this.inTimeChunks(key, chunks),
       onHashed: (key, generation, result) => this.hashed(key, generation, result),
       log: options.log,
     });
@@ -133,7 +137,7 @@ export class LocalPeer implements Peer {
     if (!blob) return this.absent(key);
     const body = await (range ? this.reader.range(key, blob, range) : this.reader.whole(key, blob));
     if (isSmall(blob.sizeBytes)) return body;
-    const read = (start: number) => this.inTimeChunks(blob.chunks(start));
+    const read = (start: number) => this.inTimeChunks(key, blob.chunks(start));
     return { ...body, isOfFile: () => this.footers.has(key, blob.sizeBytes, read) };
   }
 
@@ -359,7 +363,7 @@ export class LocalPeer implements Peer {
   private async open(key: Key): Promise<StoredBlob | null> {
     const opening = this.options.backend.get(key);
     try {
-      return await this.withTimeout(opening, LOCAL_READ_TIMEOUT_MS);
+      return await this.readInTime(key, opening);
     } catch (error) {
       // the caller gave up, so only close the file
       opening.then((late) => late?.close()).catch(() => undefined);
@@ -391,8 +395,17 @@ export class LocalPeer implements Peer {
     }
   }
 
-  private inTimeChunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-    return eachWithTimeout(chunks, (step) => this.withTimeout(step, LOCAL_READ_TIMEOUT_MS));
+  private inTimeChunks(key: Key, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    return eachWithTimeout(chunks, (step) => this.readInTime(key, step));
+  }
+
+  /** Like `withTimeout`, for a read that may have to wait for others of the same replica. */
+  private async readInTime<T>(key: Key, read: Promise<T>): Promise<T> {
+    try {
+      return await this.deadlines.run(key, LOCAL_READ_TIMEOUT_MS, read, () => this.late(LOCAL_READ_TIMEOUT_MS));
+    } catch (error) {
+      throw asCaskError(error, "STORAGE_FAILED", `storage of node ${this.uuid}`);
+    }
   }
 
   /** Rejects with STORAGE_FAILED if the disk does not respond in time. */

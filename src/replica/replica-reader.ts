@@ -1,6 +1,5 @@
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
-import { LOCAL_READ_TIMEOUT_MS } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
 import { memorySizes } from "../core/memory/budget.ts";
 import { ByteBudget } from "../core/memory/byte-budget.ts";
@@ -22,7 +21,8 @@ export interface ReplicaReaderOptions {
   readonly fingerprints: Fingerprints;
   readonly open: (key: Key) => Promise<StoredBlob | null>;
   readonly inTime: <T>(work: Promise<T>, ms: number) => Promise<T>;
-  readonly inTimeChunks: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
+  readonly readInTime: <T>(key: Key, read: Promise<T>) => Promise<T>;
+  readonly inTimeChunks: (key: Key, chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
   /** Called after a whole replica was compared with its key. */
   readonly onHashed: (key: Key, generation: Generation, result: "verified" | "corrupt") => Promise<void>;
   readonly log: Logger;
@@ -83,7 +83,7 @@ export class ReplicaReader {
 
   /** The caller must hash the body. `blocks` receives the fingerprints, which are kept if the hash matches. */
   unverified(key: Key, blob: StoredBlob, blocks?: BlockFingerprints): BlobBody {
-    const chunks = this.options.inTimeChunks(blob.chunks());
+    const chunks = this.options.inTimeChunks(key, blob.chunks());
     return {
       sizeBytes: blob.sizeBytes,
       chunks: blocks?.readFrom(chunks) ?? chunks,
@@ -102,11 +102,11 @@ export class ReplicaReader {
 
   /** Returns the cached or stored fingerprints, or null if they are missing or damaged. Never rejects. */
   private async fingerprintsOf(key: Key, blob: StoredBlob): Promise<Buffer | null> {
-    const { fingerprints, inTime, log } = this.options;
+    const { fingerprints, readInTime, log } = this.options;
     const cached = fingerprints.get(key, blob.generation);
     if (cached || !blob.fingerprints) return cached;
     const reading = blob.fingerprints.read(storedLength(blob.sizeBytes));
-    const stored = await inTime(reading, LOCAL_READ_TIMEOUT_MS).catch(() => null);
+    const stored = await readInTime(key, reading).catch(() => null);
     if (!stored?.length) return null; // a power cut may leave an empty file
     const blocks = decodeFingerprints(key, blob.sizeBytes, stored);
     if (blocks) fingerprints.set(key, blob.generation, blocks);
@@ -122,7 +122,7 @@ export class ReplicaReader {
       await inTime(rehashing, REHASH_WAIT_MS).catch(() => undefined);
       throw new CaskError("CORRUPT", `the replica of ${key} on node ${uuid} has changed since it was verified`);
     };
-    const read = (start: number, end: number) => inTimeChunks(blob.chunks(start, end));
+    const read = (start: number, end: number) => inTimeChunks(key, blob.chunks(start, end));
     const { sizeBytes, borrow } = blob;
     const chunksIn = (part: ByteRange) =>
       matchingChunks({ sizeBytes, known, range: part, read, onCorrupt, budget: this.budget });

@@ -3,6 +3,8 @@ import { UnknownMembers } from "../../src/blobs/unknown-members.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { GET_HEDGE_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
+import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
+import { bytesOf, closeOpened } from "../../src/replica/opened.ts";
 import { BlobCache } from "../../src/storage/blob-cache.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -44,6 +46,28 @@ test("returns the local replica if one read is enough, caches it, and reports it
   expect(cache.get(KEY)).toEqual(SMALL);
   expect(fetched).toEqual([KEY]);
   expect(peers.map(({ gotTogether, gets }) => gotTogether + gets)).toEqual([0, 0, 0]);
+});
+
+test("simultaneous requests share one read of the local replica, and a later one reads again", async () => {
+  const { own, get } = setUp();
+  Object.assign(own, { known: true, bytes: SMALL });
+  const requests = Array.from({ length: 300 }, (_, i) => (i % 2 === 0 ? get.open(KEY) : get.tryOpenSmall(KEY)));
+  for (const opened of await Promise.all(requests)) expect(opened).toMatchObject({ kind: "whole", bytes: SMALL });
+  expect(own.reads).toBe(1);
+  await get.open(KEY);
+  expect(own.reads).toBe(2);
+});
+
+test("each request that shares a read keeps its bytes until it releases them itself", async () => {
+  const { own, get } = setUp();
+  const pool = new BufferPool(1_024, 1);
+  const writer = pool.take()!;
+  writer.append(SMALL);
+  Object.assign(own, { known: true, bytes: writer.seal() });
+  const [, second] = await Promise.all([get.open(KEY).then(closeOpened), get.open(KEY)]);
+  expect(pool.free).toHaveLength(0);
+  expect(await bytesOf(second)).toEqual(SMALL);
+  expect(pool.free).toHaveLength(1);
 });
 
 test("returns the replica of the first owner from a batched request, without reading the local disk", async () => {
