@@ -5,7 +5,7 @@ import { sizesFor } from "../core/memory/budget.ts";
 import { readEnvironment } from "./environment.ts";
 import { budgetOf } from "./memory-setting.ts";
 import { processVariables } from "./process-variables.ts";
-import { conflicts, mistypedKeys, warningsFor } from "./rules.ts";
+import { conflicts, isScrubConfigured, mistypedKeys, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import { mayBeUnmounted, TransientRefusal } from "./transient-refusal.ts";
@@ -120,7 +120,7 @@ function complete(values: Values, env: Environment) {
     CASK_CACHE_BYTES: values.CASK_CACHE_BYTES ?? sizesFor(budgetOf(values)).blobCacheBytes,
     CASK_DISK_BACKEND_ROOT: root,
     CASK_STATE_DIR: values.CASK_STATE_DIR ? path.resolve(values.CASK_STATE_DIR) : ownState,
-    isScrubConfigured: Boolean(env["CASK_SCRUB_RATE"]?.trim() || env["CASK_AAE_INTERVAL"]?.trim()),
+    isScrubConfigured: isScrubConfigured(values),
     /** The settings as people get to see them. Secrets appear as "set". */
     shown: Object.entries(ROWS).map(([name, { shown, secret, inWords, desc: meaning }]): ShownSetting => {
       const value = env[name]?.trim() ? env[name] : undefined;

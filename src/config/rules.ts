@@ -2,7 +2,8 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { isIPv4, isIPv6 } from "node:net";
 import { SystemClock } from "../core/async/clock.ts";
 import { messageOf } from "../core/errors.ts";
-import { GOSSIP_METADATA_BYTES } from "../core/limits.ts";
+import { formatBytes } from "../core/format.ts";
+import { DAY_MS, GOSSIP_METADATA_BYTES } from "../core/limits.ts";
 import { encodingWarning } from "../core/text.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { nearestName } from "./nearest-name.ts";
@@ -102,6 +103,11 @@ export function readCertificate({
   return pair;
 }
 
+/** Whether the operator has chosen the pace of the scrub. A value that equals the default means the default. */
+export function isScrubConfigured(values: Values): boolean {
+  return (["CASK_SCRUB_RATE", "CASK_AAE_INTERVAL"] as const).some((name) => values[name] !== SETTINGS[name].default);
+}
+
 /** What an operator should know about valid settings. */
 export function* warningsFor(values: Values, env: Readonly<Record<string, string | undefined>>): Iterable<string> {
   const { CASK_BACKEND: backend, CASK_BASE_URL: url, CASK_SSL_CERT: certFile } = values;
@@ -123,6 +129,11 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
     if (values[name] >= LOW_RATE_BYTES) continue;
     const amount = /^\d+$/.test(env[name] ?? "") ? env[name] : 20;
     yield `${name} is only ${values[name]} bytes a second: write a unit, such as ${name}=${amount}MB`;
+  }
+  if (backend === "s3" && isScrubConfigured(values)) {
+    const bytesPerDay = formatBytes((values.CASK_SCRUB_RATE * DAY_MS) / 1_000);
+    yield "CASK_SCRUB_RATE or CASK_AAE_INTERVAL differs from its default, so the scrub does not rest, and downloads " +
+      `up to ${bytesPerDay} a day from S3: remove both for one pass in 30 days`;
   }
   if (certFile === undefined && url?.startsWith("https://")) {
     yield "CASK_BASE_URL is https, but this node serves http (no CASK_SSL_CERT): a proxy in front of it must terminate TLS";

@@ -124,7 +124,11 @@ export const SETTINGS = {
     example: "10s",
     desc: "How often this node checks whether its state has changed and must be gossiped",
   }),
-  CASK_AAE_INTERVAL: v.seconds(0)({ default: "0s", example: "50ms", desc: "Pause between two blobs of the scrub" }),
+  CASK_AAE_INTERVAL: v.seconds(0)({
+    default: "0s",
+    example: "50ms",
+    desc: "Pause between two blobs of the scrub. Any value but the default ends its rest",
+  }),
   CASK_GOSSIP_PORT: v.portOrOff({
     default: "7946",
     example: "7947",
@@ -273,7 +277,7 @@ export const SETTINGS = {
   CASK_SCRUB_RATE: v.rate({
     default: "20MB",
     example: "5MB",
-    desc: "Bytes per second that the scrub may read to check replicas",
+    desc: "Bytes per second that the scrub may read. Any value but the default ends its rest",
   }),
   CASK_TRIM_GRACE: v.period({
     default: "5m",

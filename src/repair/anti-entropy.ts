@@ -41,8 +41,6 @@ export interface RepairSettings {
   readonly CASK_BACKEND: BackendSettings["CASK_BACKEND"];
   readonly CASK_RECONCILE_INTERVAL: number;
   readonly CASK_AAE_INTERVAL: number;
-  /** Whether the operator has set CASK_AAE_INTERVAL or CASK_SCRUB_RATE. */
-  readonly isScrubConfigured?: boolean;
   readonly CASK_TRIM_GRACE: number;
   readonly CASK_TRIM_DRY_RUN: boolean;
 }
@@ -167,9 +165,10 @@ export class AntiEntropy {
       rate: rates.newLimit("CASK_SCRUB_RATE"),
       foreground,
       intervalMs: settings.CASK_AAE_INTERVAL,
+      bytesPerSecond: () => rates.settings.CASK_SCRUB_RATE,
       schedule: settings.CASK_BACKEND === "s3" ? S3_SCHEDULE : DISK_SCHEDULE,
       // Nodes of Go Cask compare no digests, so only the scrub finds the replicas that they lack.
-      mayRest: () => !settings.isScrubConfigured && !this.options.cluster.view().nodes.some(({ peer }) => peer.isGo),
+      mayRest: () => !rates.settings.isScrubConfigured && !cluster.view().nodes.some(({ peer }) => peer.isGo),
       audit: (signal) => backend.load(signal),
       onVerified: (key) => this.askGoNodes(key),
     });

@@ -64,6 +64,7 @@ export interface ScrubOptions extends Services, SpotCheckOptions {
   /** Number of keys on this node, for the estimate; null while unknown. */
   readonly count: () => number | null;
   readonly rate: Pick<RateLimit, "take">;
+  readonly bytesPerSecond: () => number;
   readonly foreground: Pick<ForegroundLoad, "yieldToAll">;
   /** Time between two replicas (CASK_AAE_INTERVAL). */
   readonly intervalMs: number;
@@ -134,8 +135,19 @@ export class Scrub {
       nextPassSeconds: restLeftMs > 0 ? Math.round(restLeftMs / 1_000) : null,
       lastPassSeconds,
       secondsLeft: this.secondsLeft(of),
+      restlessBytesPerDay: this.restlessBytesPerDay(),
       lastUnreadable,
     };
+  }
+
+  /** An estimate of what the scrub reads in a day. Null if it rests between its passes, or if the size of the replicas is unknown. */
+  private restlessBytesPerDay(): number | null {
+    const { mayRest, count, bytesPerSecond, intervalMs } = this.options;
+    const bytes = mayRest() ? null : this.storedBytes(count());
+    if (bytes === null) return null;
+    const leastMs = Math.max((1_000 * bytes) / bytesPerSecond(), (count() ?? 0) * intervalMs);
+    const passMs = Math.max(leastMs, 1_000 * (this.lastPassSeconds ?? 0));
+    return Math.round((bytes * DAY_MS) / (passMs + this.pauseMs(passMs)));
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {
@@ -320,10 +332,9 @@ export class Scrub {
   }
 
   /** Without a pause, a small store would be read all the time. */
-  private pauseMs(): number {
+  private pauseMs(passMs = 1_000 * (this.lastPassSeconds ?? 0)): number {
     const { intervalMs } = this.options;
     if (intervalMs > 0) return Math.max(SCRUB_PAUSE_MIN_MS, intervalMs);
-    const passMs = (this.lastPassSeconds ?? 0) * 1_000;
     return Math.min(SCRUB_PAUSE_MAX_MS, Math.max(SCRUB_PAUSE_MIN_MS, SCRUB_PAUSE_SHARE * passMs));
   }
 

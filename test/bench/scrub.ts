@@ -72,6 +72,7 @@ function scrubOf(place: { kept: ScrubCheckpoint | null }): Scrub {
     foreground: { yieldToAll: async () => undefined },
     mayRest: () => false,
     intervalMs: 0,
+    bytesPerSecond: () => Number.POSITIVE_INFINITY,
     load: async () => place.kept,
     save: async (kept) => {
       place.kept = kept;

@@ -74,7 +74,8 @@ describe("the table of settings", () => {
     const examples = rows.filter(([name]) => ![...TLS_ROWS, "CASK_DISK_BACKEND_ROOT"].includes(name));
     const env = Object.fromEntries(examples.map(([name, { example }]) => [name, example]));
     const { warnings } = loadConfig({ ...env, CASK_BACKEND: "s3", CASK_CLUSTER_SECRET: SECRET });
-    expect(warnings).toEqual([]);
+    // No example is the default, and on S3 every other pace of the scrub is expensive.
+    expect(warnings).toEqual([expect.stringContaining("the scrub does not rest")]);
   });
 });
 
@@ -480,4 +481,27 @@ test("reads a certificate and its key in UTF-16", async () => {
   writeFileSync(files.CASK_SSL_CERT, `\ufeff${cert}`, "utf16le");
   writeFileSync(files.CASK_SSL_KEY, `\ufeff${key}`, "utf16le");
   expect(readCertificate(files)).toEqual({ cert, key });
+});
+
+describe("the pace of the scrub", () => {
+  const ON_S3 = { CASK_BACKEND: "s3", CASK_S3_BUCKET: "blobs" };
+
+  test.each<Environment>([
+    {},
+    { CASK_SCRUB_RATE: "20MB", CASK_AAE_INTERVAL: "0s" },
+    { CASK_SCRUB_RATE: "20000000" },
+    { CASK_AAE_INTERVAL: "0" },
+  ])("is the default with %j", (env) => {
+    const { config, warnings } = loadConfig({ ...ON_S3, ...env });
+    expect(config.isScrubConfigured).toBe(false);
+    expect(warnings).toEqual([]);
+  });
+
+  test.each<Environment>([{ CASK_SCRUB_RATE: "5MB" }, { CASK_AAE_INTERVAL: "5" }])(
+    "is the operator's with %j, which gets a warning on S3",
+    (env) => {
+      expect(loadConfig(env)).toMatchObject({ config: { isScrubConfigured: true }, warnings: [] });
+      expect(loadConfig({ ...ON_S3, ...env }).warnings).toEqual([expect.stringMatching(/up to [\d.]+ [GT]iB a day/)]);
+    },
+  );
 });

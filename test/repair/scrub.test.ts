@@ -54,6 +54,7 @@ async function setUp(count = 10) {
       count: () => inventory.count,
       rate: { take: async () => undefined },
       foreground: new ForegroundLoad(clock),
+      bytesPerSecond: () => 20e6,
       intervalMs: 0,
       mayRest: () => false,
       schedule: DISK_SCHEDULE,
@@ -218,6 +219,19 @@ test("estimates its end from its progress since the process started", async () =
   await clock.advance(2_000);
   // 2 replicas in 2 s, 4 are left
   expect(made.status()).toMatchObject({ passes: 7, visited: 6, of: 10, secondsLeft: 4 });
+});
+
+test.each([
+  { options: { bytesPerSecond: () => 100 }, passesPerDay: 86_400 / (100 + 300) },
+  { options: { intervalMs: 20_000 }, passesPerDay: 86_400 / (200 + 20) },
+])("without a rest, estimates what it reads in $passesPerDay passes a day", async ({ options, passesPerDay }) => {
+  const { scrub } = await setUp();
+  const restless = scrub(options);
+  await restless.step(never);
+  expect(restless.status().restlessBytesPerDay).toBe(Math.round(passesPerDay * 10 * SIZE_BYTES));
+  const resting = scrub({ mayRest: () => true });
+  await pass(resting);
+  expect(resting.status().restlessBytesPerDay).toBeNull();
 });
 
 test("stops immediately on abort", async () => {

@@ -5,11 +5,13 @@ import { RateLimit } from "./rate-limit.ts";
 interface RateSettings {
   readonly CASK_REPAIR_RATE: number;
   readonly CASK_SCRUB_RATE: number;
+  /** Whether CASK_SCRUB_RATE or CASK_AAE_INTERVAL differs from its default. */
+  readonly isScrubConfigured?: boolean;
 }
 
 /** Makes the limiters of a node's background work. Each has its own budget, and follows a reload of the settings. */
 export class BackgroundRates {
-  private settings: RateSettings;
+  settings: RateSettings;
   private readonly clock: Clock;
 
   constructor(settings: RateSettings, clock: Clock) {
@@ -21,7 +23,7 @@ export class BackgroundRates {
     this.settings = settings;
   }
 
-  newLimit(setting: keyof RateSettings): RateLimit {
+  newLimit(setting: "CASK_REPAIR_RATE" | "CASK_SCRUB_RATE"): RateLimit {
     return new RateLimit(() => this.settings[setting], this.clock);
   }
 }

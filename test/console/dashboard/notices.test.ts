@@ -72,6 +72,7 @@ const REPAIR: Repair = {
     bytes: 100,
     lastPassSeconds: 60,
     secondsLeft: 30,
+    restlessBytesPerDay: null,
     lastUnreadable: null,
   },
   trim: { waiting: 0, deleted: 0, refused: 0, blockedBecause: null, dryRun: false },
@@ -524,4 +525,14 @@ test.each([
   expect(
     repairSection(statusOf({ repair: { drain: { state: "draining", keys, vouched: 2, text: "moving" } } })).text,
   ).toContain(text);
+});
+
+test("a scrub that does not rest gets a notice with its bytes per day only on S3, beside the verdict", () => {
+  const repair = { scrub: { restlessBytesPerDay: 2 ** 40 } };
+  const healthy = { level: "good", text: expect.stringMatching(/^Healthy/) };
+  expect(noticesOf(statusOf({ repair }))).toEqual([healthy]);
+  expect(noticesOf(statusOf({ repair, node: { backend: "s3" } }))).toEqual([
+    { level: "warn", text: expect.stringContaining("downloads about 1 TiB a day from S3") },
+    healthy,
+  ]);
 });

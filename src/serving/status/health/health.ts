@@ -23,6 +23,9 @@ const REPLICAS_IN_DOUBT: ReadonlySet<string> = new Set<NoticeCode | "unclassifie
   "unclassified",
 ]);
 
+/** These endanger nothing, so they don't replace the verdict about the replicas. */
+const HARMLESS: ReadonlySet<string> = new Set<NoticeCode>(["node_slow", "scrub_never_rests"]);
+
 export interface ClusterNotice extends Notice {
   /** The nodes that the notice is about. Empty if it is about the whole cluster. */
   readonly from: readonly ShownNode[];
@@ -48,10 +51,9 @@ export function assessHealth(facts: HealthFacts): Health {
   const recovering = recoveryOfAll(facts);
   const ofCluster = [...aboutOutage(facts), ...clusterNotices(status, impactOf(survey)), ...aboutCapacity(facts)];
   const findings = [...ofCluster.map(aboutCluster), ...noticesOfNodes(facts)];
-  if (findings.length === 0) findings.push(aboutCluster(allIsWell(facts, recovering)));
-  // A slow node endangers nothing, so it does not replace the verdict about the replicas.
-  const all = [...findings, ...aboutSlowNodes(facts).map(aboutCluster)];
-  const notices = all.toSorted((a, b) => SEVERITY[b.level] - SEVERITY[a.level]);
+  findings.push(...aboutSlowNodes(facts).map(aboutCluster));
+  if (findings.every(({ code }) => HARMLESS.has(code))) findings.push(aboutCluster(allIsWell(facts, recovering)));
+  const notices = findings.toSorted((a, b) => SEVERITY[b.level] - SEVERITY[a.level]);
   const machines = survey.machines.map((machine) => {
     const impact = impactOf(survey, machine.nodes);
     return { ...machine, may_stop: impact.isHarmless, may_lose_data: impact.mayLoseData, effect: describe(impact) };

@@ -25,6 +25,7 @@ export function ownNotices(status: Status): Notice[] {
     ...aboutOwnPurge(status),
     ...aboutUploads(status),
     ...aboutReplicas(status),
+    ...aboutScrub(status),
     ...aboutWorkers(status),
     ...aboutAuditLog(status),
   ];
@@ -218,6 +219,14 @@ function aboutReplicas({ repair }: Status): Notice[] {
     notices.push(notice("bad", "replicas_unreadable", summary, remedy));
   }
   return notices;
+}
+
+function aboutScrub({ node, repair: { scrub } }: Status): Notice[] {
+  if (node.backend !== "s3" || !scrub.restlessBytesPerDay) return [];
+  const summary = `The scrub does not rest, and downloads about ${formatBytes(scrub.restlessBytesPerDay)} a day from S3.`;
+  const remedy =
+    "For one pass in 30 days, remove CASK_SCRUB_RATE and CASK_AAE_INTERVAL, and replace any nodes of Go Cask.";
+  return [{ ...notice("warn", "scrub_never_rests", summary, remedy), subject: node.uuid }];
 }
 
 function aboutWorkers({ workers }: Status): Notice[] {

@@ -59,6 +59,7 @@ export type NoticeCode =
   | "repair_needs_space"
   | "quarantined"
   | "replicas_unreadable"
+  | "scrub_never_rests"
   | "worker_failing"
   | "worker_paused"
   | "audit_log";
