@@ -153,17 +153,36 @@ test("a response from S3 itself, even SlowDown, ends a delete without a wait", a
   await backend.close();
 });
 
-test("deletes are conditional, or unconditional with a notice if the server does not support conditions", async () => {
+test.each([
+  { habit: "obeys", conditionCount: 2, noticeCount: 0 },
+  { habit: "wantsBareEtags", conditionCount: 3, noticeCount: 0 },
+  { habit: 412, conditionCount: 2, noticeCount: 1 },
+  { habit: 501, conditionCount: 2, noticeCount: 1 },
+] as const)("deletes have the strongest condition that a server takes: $habit", async (expected) => {
   const stateDir = await folders.make();
   const { backend, notices } = await openS3(s3.url, { prefix: "n", stateDir, timing: TIMING, clock });
+  s3.conditions = expected.habit;
+  for (let round = 0; round < 2; round++) {
+    await storeBlob(backend, bytes);
+    const { generation } = (await backend.stat(key)) as { generation: Generation };
+    expect(await backend.delete(key, generation)).toBe(true);
+    expect(s3.objects.has(NAME)).toBe(false);
+  }
+  const conditional = s3.requests.filter(({ method, headers }) => method === "DELETE" && headers["if-match"]);
+  expect(conditional).toHaveLength(expected.conditionCount);
+  expect(notices).toEqual(
+    Array(expected.noticeCount).fill(expect.stringContaining("does not support conditional deletes")),
+  );
+  await backend.close();
+});
+
+test("a delete spares an object that another program has written since the node looked", async () => {
+  const backend = await open(await folders.make());
   await storeBlob(backend, bytes);
   const { generation } = (await backend.stat(key)) as { generation: Generation };
-  s3.fault = ({ method, headers }) =>
-    method === "DELETE" && headers["if-match"] ? { answer: failure(501, "NotImplemented") } : undefined;
-  expect(await backend.delete(key, generation)).toBe(true);
-  expect(notices).toEqual([expect.stringContaining("does not support conditional deletes")]);
-  const deletes = s3.requests.filter(({ method }) => method === "DELETE");
-  expect(deletes.map(({ headers }) => headers["if-match"] !== undefined)).toEqual([true, false]);
+  s3.fault = ({ method }) => void (method === "DELETE" && s3.put(NAME, Buffer.from("other")));
+  await backend.delete(key, generation);
+  expect(s3.objects.get(NAME)?.bytes.toString()).toBe("other");
   await backend.close();
 });
 

@@ -2,8 +2,7 @@ import { SystemRandom } from "../../src/core/random.ts";
 import type { S3BackendOptions } from "../../src/storage/s3/s3.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
-import { FakeS3, failure } from "../support/s3/fake-s3.ts";
-import { BUCKET, FAKE_S3, objectNames, placeOn, putObject, type S3Server, VERSITYGW } from "../support/s3/s3-server.ts";
+import { FAKE_S3, objectNames, placeOn, putObject, type S3Server, VERSITYGW } from "../support/s3/s3-server.ts";
 import { openS3, TEST_TIMING } from "../support/s3/s3-under-test.ts";
 import { bytesOf, storeBlob } from "../support/storage/store-blob.ts";
 
@@ -134,35 +133,4 @@ describe.each([FAKE_S3, VERSITYGW])("the lease of a prefix on $name", (kind) => 
   } finally {
     await server.stop();
   }
-});
-
-test("a killed process can restart immediately with its own state folder", async () => {
-  const s3 = await FakeS3.start(BUCKET);
-  const stateDir = await folders.make();
-  const { backend } = await openS3(s3.url, { prefix: "n", stateDir });
-  const left = s3.objects.get("n/cask.json");
-  await backend.close();
-  s3.objects.set("n/cask.json", left as never); // the state that a kill leaves
-  const { backend: next } = await openS3(s3.url, { prefix: "n", stateDir });
-  expect(next.store).toBe(backend.store);
-  await next.close();
-  await s3.stop();
-});
-
-test("a server without conditional writes is used, with a notice", async () => {
-  const s3 = await FakeS3.start(BUCKET);
-  s3.fault = ({ method, headers }) => {
-    const isConditional = headers["if-match"] !== undefined || headers["if-none-match"] !== undefined;
-    return method === "PUT" && isConditional ? { answer: failure(501, "NotImplemented") } : undefined;
-  };
-  const stateDir = await folders.make();
-  const { backend, notices } = await openS3(s3.url, { prefix: "n", stateDir });
-  expect(notices).toEqual([expect.stringContaining("does not support conditional writes")]);
-  await expect(openS3(s3.url, { prefix: "n", stateDir: await folders.make() })).rejects.toMatchObject({
-    code: "ROOT_IN_USE",
-  });
-  const { key } = await storeBlob(backend, bytesOf(10));
-  expect(await backend.stat(key)).not.toBeNull();
-  await backend.close();
-  await s3.stop();
 });

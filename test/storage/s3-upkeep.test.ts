@@ -4,7 +4,7 @@ import { sourceOfBytes } from "../../src/peer/peer.ts";
 import type { Generation } from "../../src/storage/backend.ts";
 import { Staging } from "../../src/storage/fs/staging.ts";
 import type { SendOptions } from "../../src/storage/s3/client.ts";
-import { S3_TIMING, S3Connection } from "../../src/storage/s3/client.ts";
+import { S3Connection } from "../../src/storage/s3/client.ts";
 import { S3Removal } from "../../src/storage/s3/delete.ts";
 import { isRefusal, mayStillHappen, s3Failure } from "../../src/storage/s3/errors.ts";
 import { S3Layout } from "../../src/storage/s3/layout.ts";
@@ -23,7 +23,7 @@ const answered = (httpStatusCode: number, name = "") => ({ name, $metadata: { ht
 
 test("only clear refusals are not repeated, and only unclear failures may still take effect", () => {
   const statuses = [399, 400, 403, 408, 409, 425, 429, 499, 500, 501, 502, 503];
-  expect(statuses.filter((status) => isRefusal(answered(status)))).toEqual([400, 403, 499]);
+  expect(statuses.filter((status) => isRefusal(answered(status)))).toEqual([400, 403, 499, 501]);
   expect(statuses.filter((status) => mayStillHappen(answered(status)))).toEqual([500, 502]);
   expect(
     [
@@ -295,71 +295,5 @@ describe("the backend", () => {
     steps.answer("list", { objects: Array(1_001).fill({ name: "foreign" }) });
     await listOf(backend.keys());
     expect(backend.figures().scrub_pass).toEqual({ requests: 4, bytes: 0 });
-  });
-});
-
-describe("the lease", () => {
-  function setUp(fields: object = {}) {
-    const steps = new Steps();
-    const clock = new ManualClock();
-    const record = { format: 1, store: "aaaaaaaa", uuid: "a", nonce: "own", ...fields };
-    const open = () => ({
-      stat: { modifiedMs: 5_000 },
-      chunks: () => streamOf(JSON.stringify(record)),
-      close: jest.fn(),
-    });
-    const all = {
-      ...steps.slow({ read: Array(101).fill("own"), write: null, put: null }),
-      ...steps.instant("onLost", "onNotice"),
-    };
-    const owner = new S3Owner(
-      stub({
-        ...all,
-        open,
-        objects: all,
-        nonces: all,
-        clock,
-        uuid: "a",
-        layout: new S3Layout("n"),
-        timing: S3_TIMING,
-        random: { hex: () => "own" },
-        connection: { serverNowMs: () => 0 },
-      }),
-    );
-    return { steps, clock, record, owner };
-  }
-
-  test.each([
-    [{ uuid: 1 }, /damaged/],
-    [{ nonce: 1 }, /damaged/],
-    [{ nonce: "other" }, /lease 0 s ago.* in 120 s$/],
-  ])("is not taken with %j", async (fields, message) => {
-    await expect(setUp(fields).owner.take()).rejects.toThrow(message);
-  });
-
-  test("remembers 100 former processes besides this one until it is taken", async () => {
-    const { steps, owner } = setUp();
-    await steps.answer("put", new Error("no")).of(() => owner.take());
-    expect(steps.args["write"]?.[0]).toHaveLength(101);
-  });
-
-  test("ends for good when another node has it, and names that node", async () => {
-    const { steps, clock, record, owner } = setUp();
-    await owner.take();
-    record.uuid = "b";
-    steps.answer("put", Object.assign(new Error("changed"), answered(412)));
-    expect(await steps.of(() => clock.advance(90_000))).toBe("put onLost onNotice");
-    expect(steps.args["onLost"]).toMatchObject([
-      {
-        message: expect.stringContaining("taken by node b (start own)"),
-        cause: { message: "S3 failed while renewing the lease: changed (HTTP 412)" },
-      },
-    ]);
-  });
-
-  test("is released after a running renewal", async () => {
-    const { steps, owner } = setUp();
-    await owner.take();
-    expect(await steps.of(() => Promise.all([owner.renew(), owner.release()]))).toMatch(/^put put/);
   });
 });

@@ -1,10 +1,10 @@
 import { dirname, join } from "node:path";
 import type { Clock } from "../../core/async/clock.ts";
-import { CaskError } from "../../core/errors.ts";
 import { hexOf, isKey, type Key } from "../../core/key.ts";
 import { type FileSystem, makeEmpty, removeIfThere, syncFolder } from "../fs/file-system.ts";
 import type { S3Timing } from "./client.ts";
-import { hasStatus, isRefusal, mayStillHappen, s3Failure, saysChanged } from "./errors.ts";
+import { ConditionRefused, Conditions, ifMatchOf, mayConcernCondition } from "./conditions.ts";
+import { isRefusal, mayStillHappen, s3Failure } from "./errors.ts";
 import type { S3Objects, S3Stat } from "./objects.ts";
 
 export interface S3RemovalOptions {
@@ -19,6 +19,13 @@ export interface S3RemovalOptions {
   readonly onNotice: (message: string) => void;
 }
 
+interface Attempts {
+  /** The error of the last attempt, or undefined if that succeeded. */
+  readonly failure: unknown;
+  /** When the last attempt with an unknown outcome ended. */
+  readonly doubtMs: number | null;
+}
+
 /**
  * Deletes objects so that a delayed DELETE can't remove a newer object with the same name. If a
  * DELETE gets no response, nothing happens to the key until it can't take effect any more. It is
@@ -31,10 +38,16 @@ export class S3Removal {
   private readonly inherited = new Map<Key, number>();
   /** Names with an unanswered PUT, and until when it could undo a deletion. */
   private readonly latePuts = new Map<string, number>();
-  private conditionsWork = true;
+  private readonly conditions: Conditions;
 
   constructor(options: S3RemovalOptions) {
     this.options = options;
+    this.conditions = new Conditions(() =>
+      options.onNotice(
+        "this S3 server does not support conditional deletes: no other program must write below the " +
+          "prefix of this node",
+      ),
+    );
   }
 
   async load(): Promise<void> {
@@ -65,53 +78,47 @@ export class S3Removal {
     this.latePuts.set(name, nowMs + timing.deleteSettleMs);
   }
 
-  /** Rejects if the outcome is unknown; even then nothing is pending any more. */
-  async remove(key: Key, name: string, stat: S3Stat): Promise<boolean> {
-    const { objects, clock, timing } = this.options;
+  /** Resolves once that generation of the object is gone. Even if it rejects, nothing is pending any more. */
+  async remove(key: Key, name: string, stat: S3Stat): Promise<void> {
+    const { objects, clock } = this.options;
     await this.wait((this.latePuts.get(name) ?? 0) - clock.nowMs());
-    await this.note(key);
-    const { outcome, doubtMs } = await this.tryToDelete(name, stat.etag);
-    if (doubtMs !== null) await this.wait(doubtMs + timing.deleteSettleMs - clock.nowMs());
-    await this.forget(key);
-    const now = outcome === "deleted" && doubtMs === null ? null : await objects.look(name);
-    if (now === null || now.generation !== stat.generation) {
-      await objects.removeVersion(name, stat);
-      return true;
+    try {
+      await this.conditions.run((form) => this.removeIf(key, name, stat, ifMatchOf(form, stat.etag)));
+    } catch (error) {
+      throw s3Failure(error, `deleting ${name}`);
     }
-    if (outcome === "changed") return false;
-    throw outcome instanceof Error ? outcome : new CaskError("STORAGE_FAILED", `${name} could not be deleted`);
+    await objects.removeVersion(name, stat);
   }
 
-  /** `doubtMs`: when the last attempt with an unknown outcome ended. */
-  private async tryToDelete(
-    name: string,
-    etag: string,
-  ): Promise<{ outcome: "deleted" | "changed" | Error; doubtMs: number | null }> {
+  private async removeIf(key: Key, name: string, stat: S3Stat, ifMatch: string | undefined): Promise<void> {
+    const { objects, clock, timing } = this.options;
+    await this.note(key);
+    const { failure, doubtMs } = await this.tryToDelete(name, ifMatch);
+    if (doubtMs !== null) await this.wait(doubtMs + timing.deleteSettleMs - clock.nowMs());
+    await this.forget(key);
+    if (failure === undefined && doubtMs === null) return;
+    const now = await objects.look(name);
+    if (now?.generation !== stat.generation) return;
+    if (mayConcernCondition(failure)) throw new ConditionRefused(failure);
+    throw failure ?? new Error("the object is still there");
+  }
+
+  private async tryToDelete(name: string, ifMatch: string | undefined): Promise<Attempts> {
     const { objects, timing, clock } = this.options;
     let doubtMs: number | null = null;
-    let last: unknown;
+    let failure: unknown;
     for (let attempt = 1; attempt <= timing.attempts; attempt++) {
       try {
-        await objects.remove(name, this.conditionsWork ? etag : undefined);
-        return { outcome: "deleted", doubtMs };
+        await objects.remove(name, ifMatch);
+        return { failure: undefined, doubtMs };
       } catch (error) {
-        last = error;
-        if (saysChanged(error) || hasStatus(error, 404)) return { outcome: "changed", doubtMs };
-        if (hasStatus(error, 501) && this.conditionsWork) this.dropConditions();
-        else if (isRefusal(error)) break;
-        else if (mayStillHappen(error)) doubtMs = clock.nowMs();
+        failure = error;
+        if (isRefusal(error)) break;
+        if (mayStillHappen(error)) doubtMs = clock.nowMs();
         await this.wait(timing.backoffMs * 2 ** (attempt - 1));
       }
     }
-    return { outcome: s3Failure(last, `deleting ${name}`), doubtMs };
-  }
-
-  private dropConditions(): void {
-    this.conditionsWork = false;
-    this.options.onNotice(
-      "this S3 server does not support conditional deletes: no other program must write below the " +
-        "prefix of this node",
-    );
+    return { failure, doubtMs };
   }
 
   private async note(key: Key): Promise<void> {

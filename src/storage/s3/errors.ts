@@ -28,6 +28,7 @@ export function isRefusal(error: unknown): boolean {
   if (fieldsOf(metadata)["clockSkewCorrected"] === true) return false;
   if (name === "CredentialsProviderError") return true;
   const status = statusOf(error);
+  if (status === 501) return true; // The server lacks a feature.
   if (status === undefined || status < 400 || status >= 500) return false;
   const passing = [408, 409, 425, 429];
   // BadDigest means that the body was damaged on its way.

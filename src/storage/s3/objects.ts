@@ -54,7 +54,7 @@ export interface ListedPage {
 }
 
 export interface PutConditions {
-  readonly ifMatch?: string;
+  readonly ifMatch?: string | undefined;
   readonly ifAbsent?: boolean;
   readonly onDoubt?: () => void;
 }

@@ -6,9 +6,10 @@ import type { StateFile } from "../fs/state-file.ts";
 import { damagedRecord, parseVolumeRecord, STORE_BYTES, type VolumeRecord } from "../fs/volume-record.ts";
 import type { S3Replica } from "./blob-object.ts";
 import type { S3Connection, S3Timing } from "./client.ts";
-import { hasStatus, s3Failure } from "./errors.ts";
+import { type ConditionForm, ConditionRefused, Conditions, ifMatchOf, mayConcernCondition } from "./conditions.ts";
+import { s3Failure } from "./errors.ts";
 import { S3_FORMAT, type S3Layout } from "./layout.ts";
-import { makePutTag, type S3Objects, type S3Stat } from "./objects.ts";
+import { makePutTag, type PutConditions, type S3Objects, type S3Stat } from "./objects.ts";
 
 /** The content of `cask.json` below a prefix. */
 export interface OwnerRecord extends VolumeRecord {
@@ -33,6 +34,8 @@ export interface S3OwnerOptions {
   readonly nonces: Pick<StateFile, "read" | "write">;
   readonly onNotice: (message: string) => void;
   readonly onLost: (error: CaskError) => void;
+  /** The record had vanished while this process held the lease, and is back. Replicas may have vanished with it. */
+  readonly onRecordMissing: () => void;
 }
 
 interface Found {
@@ -40,16 +43,31 @@ interface Found {
   readonly stat: S3Stat;
 }
 
+/** A write of the record that no read has returned yet. */
+interface PendingWrite {
+  readonly putTag: string;
+  readonly begunMs: number;
+  readonly replaced: S3Stat | undefined;
+}
+
 const NONCE_BYTES = 8;
 
-/** Ensures that one process uses a prefix: an object names the owner, which renews it regularly. */
+/**
+ * Ensures that one process uses a prefix: an object names the owner, which renews it regularly (docs/decisions/062).
+ *
+ * Servers differ in what they do with a conditional write. They obey it, ignore it, or refuse it although the condition
+ * holds. So the lease does not rest on the response to a write, but on reads. The read before a write shows that the lease is
+ * free or still ours, and the write counts only once a later read has returned that very write. A condition, where it works,
+ * also closes the gap between a read and the write that follows it. Where it doesn't, two processes may both pass that gap,
+ * and the one whose record was overwritten stops at its next read.
+ */
 export class S3Owner {
   private readonly options: S3OwnerOptions;
   private readonly nonce: string;
+  private readonly conditions: Conditions;
   private record: OwnerRecord | undefined;
-  /** What S3 last reported about the lease record. */
-  private stat: S3Stat | undefined;
-  private conditionsWork = true;
+  private pending: PendingWrite | undefined;
+  /** When the last write began that a read has returned. */
   private renewedMs = Number.NEGATIVE_INFINITY;
   private renewing: Promise<void> | undefined;
   private cancelTimer: () => void = () => undefined;
@@ -58,6 +76,11 @@ export class S3Owner {
   constructor(options: S3OwnerOptions) {
     this.options = options;
     this.nonce = options.random.hex(NONCE_BYTES);
+    this.conditions = new Conditions(() =>
+      options.onNotice(
+        "this S3 server does not support conditional writes: never start two processes of this node at the same time",
+      ),
+    );
   }
 
   get store(): string {
@@ -69,11 +92,14 @@ export class S3Owner {
   async take(): Promise<void> {
     const { nonces, random, uuid } = this.options;
     const former = ((await nonces.read()) ?? []) as string[];
-    const found = await this.find();
-    if (found) this.assertFree(found, former);
+    const found = await this.read();
+    this.assertFree(found, former);
     await nonces.write([...former.slice(-100), this.nonce]);
     const store = found?.record.store ?? random.hex(STORE_BYTES);
-    await this.write({ format: S3_FORMAT, store, uuid, nonce: this.nonce }, found?.stat);
+    const record = { format: S3_FORMAT, store, uuid, nonce: this.nonce };
+    await this.write(record, found);
+    await this.readBack((other) => this.assertFree(other, former));
+    this.record = record;
     await nonces.write([this.nonce]);
     this.schedule();
   }
@@ -81,20 +107,27 @@ export class S3Owner {
   /** Must be awaited before every write and deletion. Needs no request while the lease is fresh. */
   async assertOurs(): Promise<void> {
     if (this.ended) throw this.lost();
+    if (!this.isFresh) await this.renew();
+  }
+
+  /** Half of the lease's lifetime is left to the requests that begin now. */
+  private get isFresh(): boolean {
     const { clock, timing } = this.options;
-    if (clock.nowMs() - this.renewedMs < timing.ownerStaleMs / 2) return;
-    await this.renew();
+    return clock.nowMs() - this.renewedMs < timing.ownerStaleMs / 2;
   }
 
   /** Releases the lease, so that the next process can start immediately. */
   async release(): Promise<void> {
-    this.cancelTimer();
     await this.renewing?.catch(() => undefined);
+    this.cancelTimer();
     const wasOurs = !this.ended && this.record;
     this.ended = true;
     if (!wasOurs) return;
     try {
-      await this.write({ ...wasOurs, nonce: null }, this.stat);
+      const found = await this.read();
+      this.assertStillOurs(found);
+      await this.write({ ...wasOurs, nonce: null }, found);
+      await this.readBack((other) => this.assertStillOurs(other));
     } catch (error) {
       const ms = this.options.timing.ownerStaleMs;
       this.options.onNotice(
@@ -124,7 +157,9 @@ export class S3Owner {
     throw damagedRecord(name);
   }
 
-  private assertFree({ record, stat }: Found, former: readonly string[]): void {
+  private assertFree(found: Found | null, former: readonly string[]): void {
+    if (!found) return;
+    const { record, stat } = found;
     const { uuid, layout, connection, timing } = this.options;
     const where = `the prefix "${layout.prefix}" of the bucket ${connection.bucket}`;
     if (record.uuid !== uuid) {
@@ -146,62 +181,95 @@ export class S3Owner {
     );
   }
 
-  /** Replaces exactly the record that was read. */
-  private async write(record: OwnerRecord, former: S3Stat | undefined): Promise<void> {
+  /** A missing record names no other owner, so the lease is still ours. */
+  private assertStillOurs(found: Found | null): void {
+    if (!found) return;
+    if (found.record.uuid !== this.options.uuid || found.record.nonce !== this.nonce) throw this.lost(found);
+  }
+
+  /** Reads the record. If it is the pending write, that counts from now on. */
+  private async read(): Promise<Found | null> {
+    const { objects, layout } = this.options;
+    const found = await this.find();
+    const { pending } = this;
+    if (!found || !pending || found.stat.putTag !== pending.putTag) return found;
+    this.pending = undefined;
+    this.renewedMs = pending.begunMs;
+    const { replaced } = pending;
+    if (replaced && replaced.versionId !== found.stat.versionId) await objects.removeVersion(layout.owner, replaced);
+    return found;
+  }
+
+  /** Rejects unless S3 returns the pending write. `blameOther` throws if the record that it returns has another owner. */
+  private async readBack(blameOther: (found: Found | null) => void): Promise<void> {
+    const found = await this.read();
+    if (!this.pending) return;
+    blameOther(found);
+    throw new CaskError(
+      "STORAGE_FAILED",
+      `S3 does not return the ${this.options.layout.owner} that this node has just written. If that persists, use a ` +
+        "strongly consistent server, and no cache in front of it",
+    );
+  }
+
+  /** Sends the record, on the condition that `before` is still there. Only a read shows whether it was stored. */
+  private async write(record: OwnerRecord, before: Found | null): Promise<void> {
     const { objects, layout, clock, random } = this.options;
     const renewed = new Date(clock.wallMs()).toISOString(); // for people: the time of the object in S3 counts
     const bytes = Buffer.from(`${JSON.stringify({ ...record, renewed }, null, 2)}\n`);
-    const condition = former === undefined ? { ifAbsent: true } : { ifMatch: former.etag };
-    const conditions = this.conditionsWork ? condition : {};
-    const atMs = clock.nowMs();
-    let refused: unknown;
+    const putTag = makePutTag(bytes.length, random.hex(NONCE_BYTES));
+    this.pending = { putTag, begunMs: clock.nowMs(), replaced: before?.stat };
+    const put = async (form: ConditionForm) => {
+      try {
+        await objects.put(layout.owner, bytes, putTag, conditionOf(form, before));
+      } catch (error) {
+        if (!mayConcernCondition(error)) throw error;
+        // A record that has changed is that of another process, or of an attempt of this write whose response was lost.
+        const after = await this.find();
+        if (after?.stat.generation === before?.stat.generation) throw new ConditionRefused(error);
+      }
+    };
     try {
-      await objects.put(layout.owner, bytes, makePutTag(bytes.length, random.hex(NONCE_BYTES)), conditions);
+      await this.conditions.run(put);
     } catch (error) {
-      // somebody deleted it
-      if (hasStatus(error, 404) && former !== undefined) return this.write(record, undefined);
-      if (hasStatus(error, 501) && this.conditionsWork) return this.writeUnconditionally(record, former);
-      if (!hasStatus(error, 409, 412)) throw s3Failure(error, `writing ${layout.owner}`);
-      refused = error; // by another process, or by an earlier attempt of this one whose response was lost
+      throw s3Failure(error, `writing ${layout.owner}`);
     }
-    const found = await this.find();
-    if (found?.record.nonce !== record.nonce || found.record.uuid !== record.uuid) throw this.lost(found, refused);
-    this.record = found.record;
-    this.stat = found.stat;
-    this.renewedMs = atMs;
-    if (former && former.versionId !== found.stat.versionId) await objects.removeVersion(layout.owner, former);
-  }
-
-  private writeUnconditionally(record: OwnerRecord, former: S3Stat | undefined): Promise<void> {
-    this.conditionsWork = false;
-    this.options.onNotice(
-      "this S3 server does not support conditional writes: never start two processes of this node at the same time",
-    );
-    return this.write(record, former);
   }
 
   private schedule(): void {
     const { clock, timing, onNotice } = this.options;
+    this.cancelTimer();
+    if (this.ended) return;
     this.cancelTimer = clock.timer(timing.ownerRenewMs, () => {
-      this.renew()
-        .catch((error: unknown) => onNotice(`could not renew the lease on the S3 prefix yet: ${messageOf(error)}`))
-        .finally(() => {
-          if (!this.ended) this.schedule();
-        });
+      this.renew({ isRoutine: true }).catch((error: unknown) =>
+        onNotice(`could not renew the lease on the S3 prefix yet: ${messageOf(error)}`),
+      );
     });
   }
 
-  renew(): Promise<void> {
-    this.renewing ??= this.renewOnce().finally(() => {
+  /** Joins a renewal that is running. */
+  renew({ isRoutine = false } = {}): Promise<void> {
+    this.renewing ??= this.renewOnce(isRoutine).finally(() => {
       this.renewing = undefined;
+      this.schedule();
     });
     return this.renewing;
   }
 
-  private async renewOnce(): Promise<void> {
+  /**
+   * A routine renewal leaves it to the read of the next one to confirm its write, which saves a third of an idle node's
+   * requests. It does so only while the lease is fresh, because a caller of `assertOurs` may be waiting for it.
+   */
+  private async renewOnce(isRoutine: boolean): Promise<void> {
     if (!this.record || this.ended) throw this.lost();
     try {
-      await this.write(this.record, this.stat);
+      const found = await this.read();
+      this.assertStillOurs(found);
+      const wasLastWriteStored = this.pending === undefined;
+      await this.write(this.record, found);
+      if (!found) this.options.onRecordMissing();
+      if (isRoutine && wasLastWriteStored && this.isFresh) return;
+      await this.readBack((other) => this.assertStillOurs(other));
     } catch (error) {
       if (error instanceof CaskError && error.code === "ROOT_IN_USE") {
         this.ended = true;
@@ -211,13 +279,18 @@ export class S3Owner {
     }
   }
 
-  private lost(found?: Found | null, cause?: unknown): CaskError {
+  private lost(found?: Found): CaskError {
     const { layout, connection } = this.options;
     const who = found ? `node ${found.record.uuid} (start ${found.record.nonce})` : "another process";
     return new CaskError(
       "ROOT_IN_USE",
       `the prefix "${layout.prefix}" of the bucket ${connection.bucket} was taken by ${who}`,
-      cause === undefined ? undefined : s3Failure(cause, "renewing the lease"),
     );
   }
+}
+
+/** The condition that the record is still the one that was read, or still absent. */
+function conditionOf(form: ConditionForm, found: Found | null): PutConditions {
+  if (!found) return { ifAbsent: form !== "none" };
+  return { ifMatch: ifMatchOf(form, found.stat.etag) };
 }

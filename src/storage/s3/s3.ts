@@ -48,6 +48,8 @@ export interface S3BackendOptions {
   readonly random: Random;
   readonly onNotice: (message: string) => void;
   readonly onLost: (error: CaskError) => void;
+  /** The record of the lease had vanished from the bucket, so replicas may be gone too. */
+  readonly onRecordMissing?: () => void;
   readonly timing?: Partial<S3Timing>;
   readonly stageBudget?: ByteBudget;
   /** The file system of the state folder. Default: the real one. */
@@ -132,7 +134,7 @@ export class S3Backend implements Backend {
   async quarantine(key: Key, generation: Generation): Promise<boolean> {
     return this.ifStill(key, generation, async (name, stat) => {
       await this.parts.quarantine.keep(key, name, stat);
-      return this.parts.removal.remove(key, name, stat);
+      await this.parts.removal.remove(key, name, stat);
     });
   }
 
@@ -228,7 +230,7 @@ export class S3Backend implements Backend {
   private ifStill(
     key: Key,
     generation: Generation,
-    act: (name: string, stat: S3Stat) => Promise<boolean>,
+    act: (name: string, stat: S3Stat) => Promise<void>,
   ): Promise<boolean> {
     return this.track(`removing ${key}`, () =>
       this.mutex.run(key, async () => {
@@ -238,7 +240,8 @@ export class S3Backend implements Backend {
         const stat = await this.parts.objects.look(name);
         if (stat?.generation !== generation) return false;
         if (stat.sizeBytes > WHOLE_BLOB_MAX_BYTES) await this.parts.fingerprints.remove(key);
-        return act(name, stat);
+        await act(name, stat);
+        return true;
       }),
     );
   }
@@ -300,6 +303,7 @@ function assemble(given: S3BackendOptions) {
     nonces,
     onNotice,
     onLost,
+    onRecordMissing: () => given.onRecordMissing?.(),
   });
   return {
     random,

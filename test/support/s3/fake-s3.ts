@@ -48,6 +48,14 @@ export type Fault =
   | { readonly never: "done" | "undone" };
 
 /**
+ * What a server does with `If-Match` and `If-None-Match` in a PUT or DELETE. `obeys`: as Amazon S3. `wantsBareEtags`: an ETag
+ * in quotes never matches, as in a PUT on Ceph 16. `ignores`: as Garage. The others refuse each condition with that status.
+ */
+export const CONDITION_HABITS = ["obeys", "wantsBareEtags", "ignores", 400, 412, 501] as const;
+
+export type ConditionHabit = (typeof CONDITION_HABITS)[number];
+
+/**
  * The part of S3 that cask uses, in memory and in this process, so that a test can alter any
  * response. Signatures are not checked.
  */
@@ -57,6 +65,7 @@ export class FakeS3 {
   readonly requests: FakeRequest[] = [];
   /** Ids of all versions that use space, if the bucket keeps them. */
   versions: Set<string> | undefined;
+  conditions: ConditionHabit = "obeys";
   fault: (request: FakeRequest) => Fault = () => undefined;
   private readonly bucket: string;
   private readonly server: Server;
@@ -159,12 +168,20 @@ export class FakeS3 {
   }
 
   private store({ name, headers, body }: FakeRequest): FakeAnswer {
-    const existing = this.objects.get(name);
-    if (headers["if-none-match"] === "*" && existing) return failure(412, "PreconditionFailed");
-    if (headers["if-match"] !== undefined && !existing) return failure(404, "NoSuchKey");
-    if (headers["if-match"] !== undefined && headers["if-match"] !== existing?.etag)
-      return failure(412, "PreconditionFailed");
+    const refusal = this.refusalOfCondition(headers, this.objects.get(name));
+    if (refusal) return refusal;
     return { status: 200, headers: { etag: this.put(name, body, metadataOf(headers)).etag }, bytes: Buffer.alloc(0) };
+  }
+
+  private refusalOfCondition(headers: FakeRequest["headers"], object: FakeObject | undefined): FakeAnswer | undefined {
+    const { "if-match": ifMatch, "if-none-match": ifNoneMatch } = headers;
+    if ((ifMatch === undefined && ifNoneMatch === undefined) || this.conditions === "ignores") return undefined;
+    if (typeof this.conditions === "number") return failure(this.conditions, "NotImplemented");
+    if (ifMatch === undefined) return object && failure(412, "PreconditionFailed");
+    if (!object) return failure(404, "NoSuchKey");
+    const bare = object.etag.replaceAll('"', "");
+    const matching = this.conditions === "wantsBareEtags" ? [bare] : [bare, object.etag];
+    return matching.includes(ifMatch) ? undefined : failure(412, "PreconditionFailed");
   }
 
   private copy({ name, headers }: FakeRequest): FakeAnswer {
@@ -185,7 +202,8 @@ export class FakeS3 {
       this.versions?.delete(version);
       return { status: 204, headers: {}, bytes: Buffer.alloc(0) };
     }
-    if (object && (headers["if-match"] ?? object.etag) !== object.etag) return failure(412, "PreconditionFailed");
+    const refusal = object && this.refusalOfCondition(headers, object);
+    if (refusal) return refusal;
     this.objects.delete(name);
     return { status: 204, headers: {}, bytes: Buffer.alloc(0) };
   }
