@@ -7,11 +7,11 @@ inputs:
 runs:
   using: composite
   steps:
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with: { node-version: 24 }
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with: { go-version: "1.26", cache: false }
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
     - shell: bash
       env:
         COMMAND: ${{ inputs.command }}
