@@ -1,13 +1,11 @@
-import { Cask } from "../client/cask-on-node.ts";
 import type { Environment } from "../config/config.ts";
-import { CaskError } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { planLocalNodes } from "../launch/start-plan.ts";
 import { LocalCluster, type LocalNode, lastLines } from "./local-cluster.ts";
 import type { Terminal } from "./terminal.ts";
 
-const SAMPLE = "Hello from cask\n";
 const KEYS = ["CASK_ACCESS_KEYS", "CASK_ADMIN_KEY"];
+const PROXY_VARIABLES = ["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"];
 
 export interface StartOptions {
   readonly nodes?: number;
@@ -23,7 +21,10 @@ export async function start(
   env: Environment,
 ): Promise<void> {
   const folders = given.length > 0 ? given : Array.from({ length: count }, (_, i) => `data/node${i}`);
-  const settings = await planLocalNodes(folders, env);
+  const takenPorts = new Set<number>();
+  const settings = await planLocalNodes(folders, env, (name, port) => {
+    if (name !== "CASK_GOSSIP_PORT") takenPorts.add(port); // no client uses that one
+  });
   terminal.note(`Starting ${formatCount(folders.length, "node")}:`);
   const cluster = new LocalCluster(settings, env, (node) => reportEnd(terminal, cluster, node));
   const stopped = new Promise<void>((resolve) => {
@@ -39,7 +40,13 @@ export async function start(
     if (!hasKeys && Object.keys(env).some((name) => name.startsWith("MINIO_ROOT_"))) {
       terminal.note("warning: MINIO_ROOT_… is ignored, and these nodes are open to everybody: use `cask server DIR`");
     }
-    if (sample) await storeSample(terminal, cluster.nodes);
+    if (sample) {
+      const { trySample } = await import("./sample.ts");
+      const urls = cluster.nodes.map(({ url }) => url);
+      await trySample(terminal, urls);
+    }
+    warnOfMove(terminal, cluster.nodes, takenPorts);
+    warnOfProxy(terminal, cluster.nodes, env);
     const addresses = cluster.nodes.map(({ url, s3Url }) => ({ url, s3_url: s3Url }));
     // Only a generated secret is shown, never that of an operator.
     const secret = env["CASK_CLUSTER_SECRET"] === undefined ? settings[0]?.["CASK_CLUSTER_SECRET"] : undefined;
@@ -58,13 +65,24 @@ function reportEnd(terminal: Terminal, { running }: LocalCluster, node: LocalNod
   );
 }
 
-async function storeSample(terminal: Terminal, nodes: readonly LocalNode[]): Promise<void> {
-  const [first, other = first] = nodes as [LocalNode, LocalNode?];
-  const { key, copies } = await new Cask(first.url).store(SAMPLE);
-  const fetched = await (await new Cask(other.url).fetch(key))?.text();
-  if (fetched !== SAMPLE) throw new CaskError("INTERNAL", `${other.url} returned different bytes than were stored`);
-  terminal.note(`\nStored a sample at ${first.url}: ${formatCount(copies, "replica")}, key ${key}`);
-  terminal.note(`Fetched it from ${other.url}: ${JSON.stringify(fetched)}`);
+/** The examples of the manual would reach the other program, or another node than they mean. */
+function warnOfMove(terminal: Terminal, nodes: readonly LocalNode[], takenPorts: ReadonlySet<number>): void {
+  if (takenPorts.size === 0) return;
+  const ports = [...takenPorts].sort((a, b) => a - b).join(", ");
+  const subject = takenPorts.size === 1 ? `port ${ports} is` : `ports ${ports} are`;
+  terminal.note(`\nwarning: ${subject} taken, so the nodes have moved. In the README's examples, use these addresses:`);
+  for (const { url, s3Url } of nodes) terminal.note(`  ${url}  (S3 at ${s3Url})`);
+}
+
+/** curl and most S3 clients send even requests for a loopback address to the proxy. */
+function warnOfProxy(terminal: Terminal, [first]: readonly LocalNode[], env: Environment): void {
+  const variable = PROXY_VARIABLES.find((name) => env[name]);
+  if (!variable || !first) return;
+  const { hostname } = new URL(first.url);
+  const exempt = (env["no_proxy"] || env["NO_PROXY"] || "").split(/[\s,]+/).filter(Boolean);
+  if (exempt.includes("*") || exempt.includes(hostname)) return;
+  terminal.note(`\nwarning: ${variable} names a proxy, which may not reach the nodes. Before you use a client, run:`);
+  terminal.note(`  export no_proxy='${[...exempt, hostname].join()}'`);
 }
 
 function instructions(nodes: readonly LocalNode[], hasKeys: boolean, secret: string | undefined): string {

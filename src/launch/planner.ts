@@ -18,6 +18,8 @@ export interface PlanRequest {
   readonly isFixed: (name: PortName, index: number) => boolean;
   /** Ports that no node may get. */
   readonly reserved?: readonly number[];
+  /** Called for each port that a node would have got, if another program did not use it. */
+  readonly onTaken?: ((name: PortName, port: number) => void) | undefined;
   readonly urlOf: (port: number) => string;
   /** Returns a node's neighbors, given the URLs of the other nodes of this machine. */
   readonly neighborsOf: (siblings: readonly string[]) => readonly string[];
@@ -32,7 +34,8 @@ export async function planNodes(request: PlanRequest): Promise<Environment[]> {
     for (const name of request.ports) {
       const first = settings[name]?.trim() || String(FIRST_PORTS[name]);
       if (/^off$/i.test(first)) continue;
-      const port = await nextPort(parsePort(name, first), used, request.isFixed(name, index));
+      const onTaken = (taken: number) => request.onTaken?.(name, taken);
+      const port = await nextPort(parsePort(name, first), used, request.isFixed(name, index), onTaken);
       used.add(port);
       ports[name] = String(port);
     }
@@ -56,11 +59,17 @@ export function parsePort(name: PortName, text = ""): number {
   throw cannotStart(`${name}: expected a port, not "${text}"`);
 }
 
-async function nextPort(first: number, used: ReadonlySet<number>, isFixed: boolean): Promise<number> {
+async function nextPort(
+  first: number,
+  used: ReadonlySet<number>,
+  isFixed: boolean,
+  onTaken: (port: number) => void,
+): Promise<number> {
   for (let port = first; port <= PORT_MAX; port++) {
     const candidate = first === 0 ? 0 : port;
     const found = isFixed && candidate !== 0 ? candidate : await tryPort(candidate);
-    if (found !== null && !used.has(found)) return found;
+    if (found === null) onTaken(candidate);
+    else if (!used.has(found)) return found;
   }
   throw cannotStartYet(`no port from ${first} on is free`);
 }

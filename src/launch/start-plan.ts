@@ -8,7 +8,7 @@ import { resolveSettings, withDefaults } from "../config/resolve.ts";
 import { START_DEFAULTS } from "../config/start-defaults.ts";
 import { CaskError } from "../core/errors.ts";
 import { nodeBudgets } from "../core/memory/budget.ts";
-import { localHost, planNodes } from "./planner.ts";
+import { localHost, type PlanRequest, planNodes } from "./planner.ts";
 
 const NOT_SHARED = ["CASK_STATE_DIR", "CASK_GOSSIP_ADVERTISE"];
 
@@ -19,7 +19,11 @@ type Settings = Record<string, string>;
  * `env/node0`. Variables of `env` apply to all nodes. Ports count up from those in `env`, or are the
  * next free ones.
  */
-export async function planLocalNodes(places: readonly string[], env: Environment): Promise<Environment[]> {
+export async function planLocalNodes(
+  places: readonly string[],
+  env: Environment,
+  onTaken?: PlanRequest["onTaken"],
+): Promise<Environment[]> {
   const { config } = loadConfig(env); // reports invalid settings
   const shared = places.length === 1 ? undefined : NOT_SHARED.find((name) => env[name] !== undefined);
   if (shared) throw new CaskError("BAD_CONFIG", `${shared} can't apply to several nodes: start them one by one`);
@@ -49,6 +53,7 @@ export async function planLocalNodes(places: readonly string[], env: Environment
     nodes: nodes.map((node) => withDefaults(node, defaults)),
     ports: ["CASK_PORT", "CASK_S3_API_PORT", "CASK_GOSSIP_PORT"],
     isFixed: (name) => env[name] !== undefined,
+    onTaken,
     urlOf: (port) => `${base?.protocol ?? (hasTls ? "https:" : "http:")}//${host}:${port}`,
     neighborsOf: (siblings) => [...(env["CASK_NEIGHBORS"]?.split(",") ?? []), ...siblings],
   });

@@ -5,8 +5,9 @@ import { SingleBar } from "cli-progress";
 import { LocalCluster, lastLines } from "../../src/cli/local-cluster.ts";
 import { start } from "../../src/cli/start.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
-import { Cask } from "../../src/client/cask.ts";
+import { NodeRequests } from "../../src/client/node-requests.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
+import { CaskError } from "../../src/core/errors.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../support/fakes/stub.ts";
 import { until } from "../support/processes/processes.ts";
@@ -191,25 +192,59 @@ test("a result waits for a slow reader", async () => {
 describe("cask start", () => {
   const PORTS = { CASK_PORT: "8080", CASK_S3_API_PORT: "9000", CASK_GOSSIP_PORT: "7946" };
 
-  function begin() {
+  function begin(env: Record<string, string> = {}) {
     jest.spyOn(LocalCluster.prototype, "stop").mockResolvedValue();
     const terminal = { note: jest.fn(), result: jest.fn(() => listeners.get("SIGTERM")!()) };
-    return { ...terminal, done: start(stub(terminal), [`${root}/a`, `${root}/b`], { sample: true }, PORTS) };
+    return {
+      ...terminal,
+      done: start(stub(terminal), [`${root}/a`, `${root}/b`], { sample: true }, { ...PORTS, ...env }),
+    };
+  }
+
+  /** The nodes store the sample, and return these bytes for it. */
+  function answerWith(content: string): void {
+    jest
+      .spyOn(NodeRequests.prototype, "send")
+      .mockImplementation(async (path) =>
+        path === "/" ? Response.json({ key: "K", copies: 2 }) : new Response(content),
+      );
+  }
+
+  async function notesOf({ note, done }: ReturnType<typeof begin>): Promise<string> {
+    await done;
+    return note.mock.calls.join("\n");
   }
 
   test("stores a sample on one node, and compares what another one returns", async () => {
-    jest.spyOn(Cask.prototype, "store").mockResolvedValue({ key: "K", copies: 2, wanted: 3 });
-    jest
-      .spyOn(Cask.prototype, "fetch")
-      .mockResolvedValueOnce(new Response("Hello from cask\n"))
-      .mockResolvedValue(null);
+    answerWith("Hello from cask\n");
     const { note, done } = begin();
     await done;
     expect(note.mock.calls.slice(-2)).toEqual([
       ["\nStored a sample at http://127.0.0.1:8080: 2 replicas, key K"],
       ['Fetched it from http://127.0.0.1:8081: "Hello from cask\\n"'],
     ]);
-    await expect(begin().done).rejects.toThrow("8081 returned different bytes");
+    answerWith("other bytes");
+    expect(await notesOf(begin())).toContain("8081 returned different bytes");
+  });
+
+  test("goes on after a sample that fails, and for a full disk names the setting to lower", async () => {
+    jest.spyOn(NodeRequests.prototype, "send").mockRejectedValue(new CaskError("NO_SPACE", "run cask purge"));
+    const started = begin();
+    const notes = await notesOf(started);
+    expect(notes).toContain("CASK_KEEP_FREE=10MiB");
+    expect(notes).not.toContain("purge");
+    expect(started.result).toHaveBeenCalledTimes(1);
+  });
+
+  test.each([
+    [{ http_proxy: "http://proxy" }, "127.0.0.1"],
+    [{ HTTP_PROXY: "http://proxy", NO_PROXY: "localhost, .example.org" }, "localhost,.example.org,127.0.0.1"],
+    [{ HTTP_PROXY: "http://proxy", NO_PROXY: "localhost,127.0.0.1" }, undefined],
+    [{ all_proxy: "http://proxy", no_proxy: "*" }, undefined],
+    [{ http_proxy: "" }, undefined],
+  ])("with %j, the advised no_proxy is %s", async (env, advised) => {
+    answerWith("Hello from cask\n");
+    expect(/export no_proxy='(.*)'/.exec(await notesOf(begin(env)))?.[1]).toBe(advised);
   });
 
   test("prints no instructions after Ctrl-C while it waits for the nodes", async () => {

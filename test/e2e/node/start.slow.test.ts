@@ -1,6 +1,8 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import { join } from "node:path";
 import { promisify } from "node:util";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
@@ -14,12 +16,12 @@ const run = promisify(execFile);
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-async function start(args: readonly string[]) {
+async function start(args: readonly string[], env: NodeJS.ProcessEnv = {}) {
   const cwd = await folders.make();
   const [CASK_PORT, CASK_S3_API_PORT, CASK_GOSSIP_PORT] = (await freePorts(3)).map(String);
   const child = spawn(process.execPath, [`${PROJECT_ROOT}/dist/cli/cask.js`, "--json", "start", ...args], {
     cwd,
-    env: { PATH: process.env["PATH"], CASK_PORT, CASK_S3_API_PORT, CASK_GOSSIP_PORT, CASK_REPLICATION: "2" },
+    env: { PATH: process.env["PATH"], CASK_PORT, CASK_S3_API_PORT, CASK_GOSSIP_PORT, CASK_REPLICATION: "2", ...env },
   });
   let notes = "";
   child.stderr.on("data", (chunk) => {
@@ -63,6 +65,37 @@ test("a file is still there after the node that stored it has stopped, with the 
   await until("the end of the node is reported", async () => notes().includes("ended"));
   child.kill("SIGINT");
   await once(child, "exit");
+}, 60_000);
+
+test("cask start says that a node has moved from a taken port, and its sample avoids the shell's proxy", async () => {
+  const [taken] = await freePorts(3);
+  const other = createServer((_request, response) => response.writeHead(403).end()).listen(taken, "127.0.0.1");
+  await once(other, "listening");
+  const file = join(await folders.make(), "node0");
+  await writeFile(file, `CASK_PORT=${taken}\n`);
+  const proxy = { HTTP_PROXY: `http://127.0.0.1:${taken}`, NODE_USE_ENV_PROXY: "1" };
+  const env = { ...proxy, CASK_PORT: undefined, CASK_REPLICATION: "1" };
+  const { child, notes, nodes } = await start([file, "--sample"], env);
+  try {
+    await until("the move is reported", async () => notes().includes(`${nodes[0]?.url}  (S3 at`));
+    expect(notes()).toContain(`port ${taken} is taken, so the nodes have moved`);
+    expect(notes()).toContain("Fetched it from");
+  } finally {
+    other.close();
+    child.kill("SIGINT");
+    await once(child, "exit");
+  }
+}, 60_000);
+
+test("the nodes of cask start keep running if the disk has no room for the sample", async () => {
+  const { child, notes, nodes } = await start(["--nodes", "2", "--sample"], { CASK_KEEP_FREE: "1000TB" });
+  try {
+    await until("the failure is reported", async () => notes().includes("CASK_KEEP_FREE="));
+    for (const { url } of nodes) expect((await fetch(`${url}/healthz`)).status).toBe(200);
+  } finally {
+    child.kill("SIGINT");
+    await once(child, "exit");
+  }
 }, 60_000);
 
 class Probe extends Cask {
