@@ -4,11 +4,35 @@
 # Clusters of real processes come last, so that the other tests do not make them miss their timeouts.
 set -euf
 
+if [ ! -x node_modules/.bin/jest ]; then
+  echo "The tools of the tests are not installed. Run: npm ci --include=dev --include=optional --bin-links" >&2
+  exit 1
+fi
+sh deploy/link-node.sh
+
+# cask itself runs on Node.js 22, but the tests start threads and programs from their TypeScript source.
+if ! node -e 'process.exit(parseInt(process.versions.node) < 24 ? 1 : 0)'; then
+  echo "The tests need Node.js 24 or newer, and node_modules/.bin/node is $(node --version)." >&2
+  echo "Run npm ci again. If it brings none that runs on this system, install one yourself first." >&2
+  exit 1
+fi
+
 slow='[.]slow[.]'
 
 # The simulator makes many short-lived objects. With a large heap, V8 collects them less often.
 # The workers of Jest already use all cores, so more threads for collecting only cost time.
 heap='--min-semi-space-size=32 --max-semi-space-size=64 --initial-heap-size=512 --single-threaded-gc'
+recycle=''
+
+# With such a heap, each worker grows to 1.2 GiB. On a small machine they collect early, and Jest replaces those that have grown.
+memory_mib=$(node -e 'process.stdout.write(String(Math.floor(Math.min(os.totalmem(), process.constrainedMemory() || Infinity) / 2 ** 20)))')
+if [ "$memory_mib" -lt 5120 ]; then
+  heap='--max-semi-space-size=8 --heap-growing-percent=30'
+  recycle='--workerIdleMemoryLimit=250MB'
+fi
+if [ "$memory_mib" -lt 1536 ]; then
+  echo "The tests need 2 GB of memory, and this machine has $memory_mib MiB. Add swap if they are killed." >&2
+fi
 
 if [ "${1-}" = watch ]; then
   shift
@@ -17,7 +41,7 @@ if [ "${1-}" = watch ]; then
 fi
 
 if [ "${1-}" = blobs ]; then
-  exec node $heap node_modules/jest/bin/jest.js --testPathIgnorePatterns="$slow" \
+  exec node $heap node_modules/jest/bin/jest.js $recycle --testPathIgnorePatterns="$slow" \
     -- 'test/(core|storage|placement|peer|gossip|cluster|replica|blobs|repair)/'
 fi
 
@@ -25,7 +49,7 @@ if [ "${1-}" = slow ]; then
   nightly='--testPathIgnorePatterns=[.]nightly[.]slow[.]'
   [ "${LONG_RUN-}" != 1 ] || nightly=''
   # Some of these wait for timers or disks, so three files share two cores.
-  node $heap node_modules/jest/bin/jest.js --maxWorkers=3 $nightly --testPathIgnorePatterns=test/e2e -- "$slow"
+  node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=3 $nightly --testPathIgnorePatterns=test/e2e -- "$slow"
   # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
   paced='test/e2e/(node/rolling-restart|placement/placement)[.]nightly[.]'
   [ "${LONG_RUN-}" != 1 ] || jest --runInBand -- "$paced"
@@ -43,6 +67,6 @@ npm run --silent lint
 tsc -p tsconfig.browser.json
 
 # Three workers keep two cores busy, because some tests wait for timers and disks.
-node $heap node_modules/jest/bin/jest.js --maxWorkers=3 \
+node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=3 \
   --testPathIgnorePatterns=test/e2e --testPathIgnorePatterns="$slow"
 jest --testPathIgnorePatterns="$slow" -- test/e2e
