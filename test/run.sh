@@ -25,7 +25,8 @@ heap='--min-semi-space-size=32 --max-semi-space-size=64 --initial-heap-size=512 
 recycle=''
 
 # With such a heap, each worker grows to 1.2 GiB. On a small machine they collect early, and Jest replaces those that have grown.
-memory_mib=$(node -e 'process.stdout.write(String(Math.floor(Math.min(os.totalmem(), process.constrainedMemory() || Infinity) / 2 ** 20)))')
+memory_bytes=$(node -p 'String(Math.min(os.totalmem(), process.constrainedMemory() || Infinity))')
+memory_mib=$((memory_bytes / 1024 / 1024))
 if [ "$memory_mib" -lt 5120 ]; then
   heap='--max-semi-space-size=8 --heap-growing-percent=30'
   recycle='--workerIdleMemoryLimit=250MB'

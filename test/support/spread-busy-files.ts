@@ -1,6 +1,6 @@
 /** These keep all cores busy. Most other end-to-end files wait for the timers of their nodes. */
 const BUSY =
-  /\/(machines|takeover)\/|\/(consistency|create-races|files-under-faults|kill-uploads|node-versions|refill)\./;
+  /\/(machines|takeover)\/|\/(consistency|create-races|files-under-faults|fresh-machine|kill-uploads|node-versions|refill)\./;
 
 /** The last busy file begins this far into the run, so that it does not end long after the others. */
 const BUSY_SHARE = 0.9;

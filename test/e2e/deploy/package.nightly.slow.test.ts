@@ -1,5 +1,6 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { cp, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
@@ -137,6 +138,13 @@ test("the steps of the Dockerfile make a node that passes its health check", asy
     (JSON.parse(words) as string[]).join(" ").replace("/app", `${root}/app`),
   );
   await expectServes(root, `exec ${command}`, check);
+
+  const { packages } = JSON.parse(await read("package-lock.json"));
+  const installed = Object.keys(packages).filter(
+    (path) => path !== "" && existsSync(join(root, "app", path, "package.json")),
+  );
+  expect(installed).toContain("node_modules/pg");
+  expect(installed.filter((path) => packages[path].dev || /\/node-(linux|darwin|bin)-/.test(path))).toEqual([]);
 });
 
 /** Does what COPY does, in a folder that stands for the image. */
