@@ -2,14 +2,21 @@
 # The steps of `npm run build`, which `npm ci` and `npm start` run too.
 set -eu
 
+report_failure() {
+  [ "$1" != 137 ] || echo "The build was killed, probably for lack of memory. Give this machine 1 GB, or add swap." >&2
+  echo "The build has failed, so dist/ does not match the source. Do not start cask until npm run build succeeds." >&2
+}
+
 # Running nodes start their threads from dist/, so it is overwritten in place. A build that fails or is killed leaves a
 # mixture of two versions. `cask --version` and the status then show this mark in place of a commit.
 mkdir -p dist
 echo incomplete-build >dist/commit
-trap 'echo "The build has failed, so dist/ does not match the source. Do not start cask until npm run build succeeds." >&2' EXIT
+trap 'report_failure $?' EXIT
 
-if [ ! -d node_modules/typescript ] || [ ! -d node_modules/@esbuild ]; then
-  echo "The tools that build cask are not installed. Run: npm ci --include=dev --include=optional" >&2
+# A node_modules that was copied from another kind of machine lacks this platform's programs.
+platform=$("${npm_node_execpath:-node}" -p 'process.platform + "-" + process.arch')
+if [ ! -d node_modules/typescript ] || [ ! -d "node_modules/@esbuild/$platform" ]; then
+  echo "The tools that build cask are not installed for $platform. Run: npm ci --include=dev --include=optional" >&2
   exit 1
 fi
 

@@ -95,10 +95,16 @@ describe("a build", () => {
     expectFailure("Run: npm ci --include=dev --include=optional");
   });
 
+  test("with the tools of another platform fails in the same way", () => {
+    mkdirSync(join(clone, "node_modules/@esbuild/aix-ppc64"), { recursive: true });
+    write("node_modules/typescript/bin/tsc", "");
+    expectFailure("Run: npm ci");
+  });
+
   test("whose compiler is killed fails, and marks the former program", () => {
-    mkdirSync(join(clone, "node_modules/@esbuild"));
+    mkdirSync(join(clone, `node_modules/@esbuild/${process.platform}-${process.arch}`), { recursive: true });
     write("node_modules/typescript/bin/tsc", 'process.kill(process.pid, "SIGKILL");');
-    expectFailure("The build has failed");
+    expectFailure("lack of memory");
   });
 });
 
