@@ -201,8 +201,13 @@ export class Access {
 
   /** Whether every anonymous client may read the object, over the protocol of this request. */
   isPublicObject(req: Head, object: Pick<Question, "bucket" | "scope" | "file">): boolean {
-    const caller = { key: this.anonymousKey, conditionValues: { isSecure: this.isSecure(req) } };
-    return this.may(caller, { ...object, action: "s3:GetObject" });
+    return this.mayEverybody(req, { ...object, action: "s3:GetObject" });
+  }
+
+  /** Whether every anonymous client is allowed this, from any address, over the protocol of this request. */
+  mayEverybody(req: Head, question: Question): boolean {
+    if (this.isOpen) return true;
+    return this.may({ key: this.anonymousKey, conditionValues: { isSecure: this.isSecure(req) } }, question);
   }
 
   /** False while this node may lack a change of the bucket's policy or ACL. */

@@ -12,10 +12,6 @@ export function createApp({ blobs, peers, operators, pages }: MainPortContexts):
   const app = express();
   app.disable("x-powered-by");
   app.disable("etag"); // blob responses set their own, made from the key
-  app.use((_req, res, next) => {
-    res.setHeader("cache-control", "no-store"); // blob responses override it
-    next();
-  });
   app.use(
     publicRoutes(blobs),
     localRoutes(peers),
@@ -38,5 +34,5 @@ function malformedUrl(error: unknown): unknown {
 }
 
 function refuse({ method, path }: Request): never {
-  throw new CaskError("NOT_FOUND", `no route for ${method} ${path.slice(0, 100)}; /openapi.json lists them`);
+  throw new CaskError("NO_ROUTE", `no route for ${method} ${path.slice(0, 100)}; /openapi.json lists them`);
 }

@@ -26,6 +26,7 @@ import type { BaseContext, BlobContext, ConsoleContext, MainPortContexts, PeerCo
 import { countUpload, measure } from "../serving/measure.ts";
 import { createApp } from "./app.ts";
 import { getBlob, putBlob } from "./blobs/blobs.ts";
+import { withCanonicalBlobPath } from "./blobs/go-paths.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal } from "./nodes/get-replica.ts";
 import { guard, putLocal } from "./nodes/routes.ts";
@@ -83,6 +84,8 @@ export function createRequestHandler(contexts: MainPortContexts): RequestListene
     const found = blobRoute ? BLOB_ROUTES.get(blobRoute) : routeAt(pathOf(req));
     const route = found?.name ?? "other";
     measure(context, route, req, res);
+    // A download replaces this. Blobs by hash are left out only because a header that is set early slows their responses.
+    if (!blobRoute) res.setHeader("cache-control", "no-store");
     const fail = (error: unknown) =>
       sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
     try {
@@ -102,6 +105,7 @@ export function createRequestHandler(contexts: MainPortContexts): RequestListene
     answer(contexts, req, res, key as Key).catch(fail);
   };
   return (req, res) => {
+    if (req.method === "GET" || req.method === "HEAD") req.url = withCanonicalBlobPath(req.url as string);
     const [, bucket, name] = (req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))) || [];
     const isDownload = Boolean(name) && (req.method === "GET" || req.method === "HEAD");
     const isUpload = Boolean(name) && (req.method === "PUT" || req.method === "POST");

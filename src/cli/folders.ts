@@ -63,10 +63,14 @@ async function* filesIn(terminal: Terminal, root: string, below = ""): AsyncGene
   });
   for (const entry of entries) {
     const name = below + entry.name;
-    const stats = await stat(join(root, name)).catch(() => null);
-    if (entry.isDirectory()) yield* filesIn(terminal, root, `${name}/`);
-    else if (stats?.isFile()) yield { name, size: stats.size };
-    else leaveOut(terminal, join(root, name), "it is neither a file nor a link to one");
+    if (entry.isDirectory()) {
+      yield* filesIn(terminal, root, `${name}/`);
+      continue;
+    }
+    const path = join(root, name);
+    const stats = await stat(path).catch((error: unknown) => leaveOut(terminal, path, messageOf(error)));
+    if (stats?.isFile()) yield { name, size: stats.size };
+    else if (stats) leaveOut(terminal, path, "it is neither a file nor a link to one");
   }
 }
 

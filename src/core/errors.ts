@@ -7,7 +7,8 @@ export const ERROR_CODES = {
   BAD_REQUEST: { retry: false, meaning: "The request is malformed. The message names the problem." },
   BAD_TYPE: {
     retry: false,
-    meaning: "The upload has a content type with which clients alter the body. Nothing was stored.",
+    meaning:
+      "The content type does not fit the upload, or is one with which clients alter the body. Nothing was stored.",
   },
   BAD_METHOD: { retry: false, meaning: "The endpoint exists, but does not support this method." },
   BAD_RANGE: { retry: false, meaning: "The requested range is outside the blob." },
@@ -27,7 +28,8 @@ export const ERROR_CODES = {
     retry: true,
     meaning: "The data or its metadata did not reach the write quorum. What was stored is kept.",
   },
-  NOT_FOUND: { retry: false, meaning: "There is no such blob, object, upload or route." },
+  NOT_FOUND: { retry: false, meaning: "There is no such blob, object or upload." },
+  NO_ROUTE: { retry: false, meaning: "The node does not know this path. That says nothing about any blob or object." },
   DELETED: { retry: false, meaning: "The blob or object was deleted." },
   NAME_DELETED: { retry: false, meaning: "A Cockatiel object was deleted, and its key can't be reused." },
   CURSOR_EXPIRED: {

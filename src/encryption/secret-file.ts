@@ -14,7 +14,7 @@ const HEADER = "encrypted 1";
 const PURPOSE = "cask secrets";
 
 export interface OpenedFile {
-  /** The plaintext. It is undefined if the file is missing, and empty if the file is unreadable, damaged or locked. */
+  /** The plaintext. It is undefined if the file is missing, and empty if the file is damaged or locked. */
   readonly text: string | undefined;
   /** If the file is *locked*: the ids of its master keys, none of which is configured. */
   readonly lockedBy: readonly string[];
@@ -22,9 +22,9 @@ export interface OpenedFile {
   readonly isCurrent: boolean;
 }
 
-/** Resolves with undefined if the file is missing, and with the empty text if it is unreadable. */
+/** Resolves with undefined if the file is missing. Rejects with the system's error if it can't be read. */
 export function readSecretFile(file: string): Promise<string | undefined> {
-  return readFile(file, "utf8").catch((error) => (systemCode(error) === "ENOENT" ? undefined : ""));
+  return readFile(file, "utf8").catch((error) => (systemCode(error) === "ENOENT" ? undefined : Promise.reject(error)));
 }
 
 export function isEncryptedSecretFile(content: string): boolean {

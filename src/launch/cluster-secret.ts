@@ -102,6 +102,8 @@ async function generateSecret(
   { start, random, isDistributedLine, isPreview }: SecretSources,
   copies: readonly DriveCopy[],
 ): Promise<string> {
+  const [readProblem] = copies.flatMap((copy) => copy.readProblem ?? []);
+  if (readProblem !== undefined) throw cannotStart(readProblem);
   const damaged = copies.find(({ isDamaged }) => isDamaged);
   if (damaged) throw damagedSecretError(damaged.folder);
   const needsSharedSecret = isSet(start.env, "CASK_NEIGHBORS") && (isDistributedLine || start.folders.length > 1);
@@ -162,5 +164,7 @@ function hadGivenSecret(drives: readonly Drive[]): boolean {
   const { record, secrets, known } = drives[0];
   if (record) return record.layout.isSecretGiven;
   const wasAlone = known?.members.every(({ uuid }) => drives.some(({ node }) => node === uuid));
+  const [readProblem] = Object.values(secrets?.unreadable ?? {});
+  if (readProblem !== undefined) throw cannotStart(readProblem);
   return !secrets?.derived && !(secrets?.generated && wasAlone);
 }

@@ -322,7 +322,7 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
       else parts.refusedReloads.delete("certificates");
     },
   });
-  const listening = { headTimeoutMs, host, ...certificates.serverOptions, clock };
+  const listening = { headTimeoutMs, host, ...certificates.serverOptions, clock, log: parts.log };
   const wrapped = (port: string, handler: RequestListener) =>
     auditFile ? audited(auditing, auditFile, port, batched(handler)) : batched(handler);
   const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener, ownHost = host) => {

@@ -121,7 +121,10 @@ export function parseTable(json: unknown): PlacementTable {
     partitions.length === PARTITIONS_COUNT &&
     partitions.every(isPartition);
   if (!isValid)
-    throw new CaskError("BAD_REQUEST", "this is not a placement table: send `table` of a response of GET /placement/");
+    throw new CaskError(
+      "BAD_REQUEST",
+      "this is not a placement table: send the whole JSON that GET /placement/ returns",
+    );
   const placed = nodes.map(({ uuid, points, zone }) => ({ uuid, points, ...(zone ? { zone } : {}) }));
   return { version, copies, nodes: placed, partitions };
 }

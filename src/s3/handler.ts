@@ -30,6 +30,7 @@ import { admitPrometheusToken } from "./minio/prometheus-token.ts";
 import { isForm, postObject } from "./post-object.ts";
 import { answerProbe, asksForMetrics } from "./probes.ts";
 import { checkLength, parseRequest, type S3Request } from "./request.ts";
+import { guardFromSharedCaches } from "./shared-caches.ts";
 import { endKeptAlive, isKeptAlive } from "./slow-answer.ts";
 import { xmlOf } from "./xml.ts";
 
@@ -70,6 +71,8 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   checkHeaders(http);
   const parsed = parseRequest(http, context);
   const request = withObjectKey(context, isAmbiguous(context, parsed) ? await disambiguate(context, parsed) : parsed);
+  const isRead = request.method === "HEAD" || request.method === "GET";
+  if (isRead) guardFromSharedCaches(context, request, response);
   if (asksForMetrics(context, request)) {
     return context.sendMetrics(http, response, {
       admit: () => admitPrometheusToken(context, http),
@@ -84,7 +87,6 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   if (request.bucket === "" && request.key !== "")
     throw new S3Error(400, "BadRequest", "the path begins with two slashes: remove one");
   // Errors need the region too: clients read it from the refusal of an unsigned request.
-  const isRead = request.method === "HEAD" || request.method === "GET";
   if (isRead && request.bucket !== "" && request.key === "")
     response.setHeader("x-amz-bucket-region", context.s3Region);
   if (isRead && request.bucket === "") announceOrigin(context, response);

@@ -13,6 +13,7 @@ import type { Answer, S3Exchange } from "./context.ts";
 import { invalidArgument, S3Error } from "./errors.ts";
 import { latin1Of } from "./headers.ts";
 import { partNumberIn } from "./request.ts";
+import { shareIfPublic } from "./shared-caches.ts";
 import { expirationOf } from "./versions/lifecycle.ts";
 import { headersOfLock } from "./versions/object-lock.ts";
 import { findVersion, setReadVersionHeader } from "./versions/versioning.ts";
@@ -29,6 +30,7 @@ export const getObject: Answer = async (exchange) => {
   const part = partNumberIn(request.query);
   const version = unlocked(exchange, await findObject(exchange));
   confirmEncryption(exchange, version);
+  shareIfPublic(exchange, version);
   const headers = headersOf(exchange, version);
   if (version.expiresMs !== null) {
     const lifecycle = await context.objects.bucketRequests.historySetting(version.bucket, "lifecycle");

@@ -71,7 +71,12 @@ describe.each([
       open,
       close,
       sent,
-      done: getBlob(stub({ get, objects: { deletedBlobs: { assertAllowed } } }), request(method, headers), res, KEY),
+      done: getBlob(
+        stub({ get, objects: { deletedBlobs: { assertAllowed } }, access: { mayEverybody: () => true } }),
+        request(method, headers),
+        res,
+        KEY,
+      ),
     };
   }
 

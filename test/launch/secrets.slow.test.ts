@@ -1,4 +1,4 @@
-import { closeSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, lstatSync, openSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { showSecret } from "../../src/cli/secret.ts";
 import type { Terminal } from "../../src/cli/terminal.ts";
@@ -196,4 +196,37 @@ test("a start with a new master key that never serves leaves the secret readable
   const secret = await secretOf(at("d1"));
   await openMachine([at("d1")], withKeys(NEW), launchServices());
   expect(await secretOf(at("d1"))).toBe(secret);
+});
+
+describe("a file that can't be read", () => {
+  /** A link to itself fails for root too. */
+  function makeUnreadable(name: string): void {
+    rmSync(at(name));
+    symlinkSync(at(name), at(name));
+  }
+
+  test("is reported with the system's error if it has the only secret", async () => {
+    await secretOf(at("d"));
+    makeUnreadable("d/.cask/cluster-secret");
+    const message = /cluster-secret can't be read \(ELOOP(?!.*delete)/;
+    await expect(secretOf(at("d"))).rejects.toThrow(message);
+    await expect(printed("d", {})).rejects.toThrow(message);
+  });
+
+  test("stays as it is, with a warning, if another drive has the secret", async () => {
+    const secret = await secretOf(at("d{1...2}"));
+    makeUnreadable("d1/.cask/cluster-secret");
+    const lines: string[] = [];
+    const { nodes } = await opened([at("d{1...2}")], {}, launchServices(lines));
+    expect(nodes.map((node) => node.CASK_CLUSTER_SECRET)).toEqual([secret, secret]);
+    expect(lines).toContainEqual(expect.stringContaining("can't be read (ELOOP"));
+    expect(lstatSync(at("d1/.cask/cluster-secret")).isSymbolicLink()).toBe(true);
+  });
+
+  test("is not taken for a damaged layout record, and not rewritten", async () => {
+    await secretOf(at("d"));
+    makeUnreadable("d/.cask/layout.json");
+    await expect(secretOf(at("d"))).rejects.toThrow("ELOOP");
+    expect(lstatSync(at("d/.cask/layout.json")).isSymbolicLink()).toBe(true);
+  });
 });

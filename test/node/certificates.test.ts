@@ -5,6 +5,7 @@ import { connect } from "node:tls";
 import { serverSettings } from "../../src/config/minio/translation.ts";
 import { resolveSettings } from "../../src/config/resolve.ts";
 import { type Clock, SystemClock } from "../../src/core/async/clock.ts";
+import { silentLogger } from "../../src/core/log.ts";
 import { HttpServer } from "../../src/http/server/server.ts";
 import { Certificates } from "../../src/node/certificates.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
@@ -39,7 +40,12 @@ async function serve() {
   const onReload = jest.fn();
   const certificates = new Certificates({ config, clock, log, onReload });
   const listening = { host: "127.0.0.1", port: 0, headTimeoutMs: 30_000, clock: new SystemClock() };
-  server = new HttpServer({ ...listening, ...certificates.serverOptions, handler: (_req, res) => res.end() });
+  server = new HttpServer({
+    log: silentLogger(),
+    ...listening,
+    ...certificates.serverOptions,
+    handler: (_req, res) => res.end(),
+  });
   const port = await server.start();
   certificates.watch([server]);
   return {

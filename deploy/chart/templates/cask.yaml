@@ -141,25 +141,42 @@ spec:
             - { containerPort: 7946, protocol: TCP }
             - { containerPort: 7946, protocol: UDP }
           env:
-            - name: CASK_UUID # the name of the pod, which never changes
+            {{- /* Helm 4 refuses a variable that is listed twice, so one that a later entry replaces is left out. */}}
+            {{- $extra := dict }}
+            {{- range .Values.extraEnv }}{{ $_ := set $extra .name true }}{{ end }}
+            {{- $replaced := concat (keys $env) (keys $extra) }}
+            {{- /* Other entries refer to these two, so they get another name instead. */}}
+            {{- $podName := ternary "CHART_POD_NAME" "CASK_UUID" (has "CASK_UUID" $replaced) }}
+            {{- $podIp := ternary "CHART_POD_IP" "POD_IP" (has "POD_IP" $replaced) }}
+            - name: {{ $podName }} # the name of the pod, which never changes
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            {{- if and $several (gt $nodes 1) }}
-            - { name: CASK_ZONE, value: $(CASK_UUID) }
+            {{- if and $several (gt $nodes 1) (not (has "CASK_ZONE" $replaced)) }}
+            - { name: CASK_ZONE, value: $({{ $podName }}) }
             {{- end }}
+            {{- if not (has "CASK_BASE_URL" $replaced) }}
             - name: CASK_BASE_URL
-              value: http://$(CASK_UUID).{{ $name }}-nodes:8080
-            - name: POD_IP
+              value: http://$({{ $podName }}).{{ $name }}-nodes:8080
+            {{- end }}
+            - name: {{ $podIp }}
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
+            {{- if not (has "CASK_GOSSIP_ADVERTISE" $replaced) }}
             - name: CASK_GOSSIP_ADVERTISE # the DNS name of a new pod may not resolve yet
-              value: "[$(POD_IP)]:7946" # the brackets are for IPv6
-            {{- range $key, $value := $env }}
+              value: "[$({{ $podIp }})]:7946" # the brackets are for IPv6
+            {{- end }}
+            {{- range $key, $value := omit $env "CASK_CLUSTER_SECRET_FILE" "CASK_CLUSTER_SECRET_OLD_FILE" }}
+            {{- if not (hasKey $extra $key) }}
             - name: {{ $key }}
               value: {{ include "cask.text" $value | replace "$" "$$" | quote }}
             {{- end }}
+            {{- end }}
+            {{- if not (hasKey $extra "CASK_CLUSTER_SECRET_FILE") }}
             - name: CASK_CLUSTER_SECRET_FILE
               value: /run/secrets/cask/cluster-secret
+            {{- end }}
+            {{- if not (hasKey $extra "CASK_CLUSTER_SECRET_OLD_FILE") }}
             - name: CASK_CLUSTER_SECRET_OLD_FILE # exists only while the secret is being changed
               value: /run/secrets/cask/cluster-secret-old
+            {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}

@@ -4,7 +4,8 @@ import { type PutResult, tooFewReplicas } from "../../blobs/put.ts";
 import { CaskError } from "../../core/errors.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import { RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
-import { type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
+import { BLOB_HEADERS, type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
+import { privateCacheControl } from "../../http/transfer/shared-caches.ts";
 import { expressPath } from "../../protocol/routes.ts";
 import { endsWithFooter } from "../../replica/footer.ts";
 import { closeOpened, type Opened } from "../../replica/opened.ts";
@@ -12,6 +13,9 @@ import { isSmall } from "../../replica/verify.ts";
 import { authorize } from "../../serving/authorize.ts";
 import { findReplicas, store } from "../../serving/blobs.ts";
 import type { BlobContext } from "../../serving/context.ts";
+
+const READING_BLOBS = { action: "cask:ReadBlob", bucket: null } as const;
+const PRIVATE_BLOB_HEADERS = { "cache-control": privateCacheControl(BLOB_HEADERS["cache-control"]) };
 
 export function publicRoutes(context: BlobContext): Router {
   const router = Router();
@@ -47,11 +51,12 @@ export function getBlob(
   { isInternal = false, headers = {} } = {},
 ): Promise<void> {
   const isRange = req.method === "GET" && req.headers.range !== undefined;
+  const isPublic = context.access.mayEverybody(req, READING_BLOBS);
   return serveBlob(req, res, {
     key,
     content: publicContent(context, key, isRange),
     isInternal,
-    headers,
+    headers: isPublic ? headers : { ...PRIVATE_BLOB_HEADERS, ...headers },
     stallMs: context.writeTimeoutMs,
   });
 }

@@ -20,7 +20,11 @@ export async function getLocal(
   key: Key,
 ): Promise<void> {
   // Go nodes send this content type too.
-  const headers = { [HEADER.store]: context.backend.store, "content-type": "application/octet" };
+  const headers = {
+    [HEADER.store]: context.backend.store,
+    "content-type": "application/octet",
+    "cache-control": "no-store",
+  };
   const content = localContent(context, key, (name) => void res.setHeader(name, "true"));
   const stallMs = context.writeTimeoutMs;
   const acceptsFrames = req.method === "GET" && req.headers.accept?.includes(FRAMES_TYPE);

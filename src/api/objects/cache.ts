@@ -13,7 +13,7 @@ import { decodePath, pathOf } from "../../protocol/routes.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 import { countUpload } from "../../serving/measure.ts";
 import { casHashIn, checkedCasUpload, isHashOfEmptyBlob } from "./cas-hash.ts";
-import { sendObjectWith } from "./objects.ts";
+import { sendObject } from "./objects.ts";
 import { neededBlobs } from "./result-check.ts";
 import { artifactHeaders, artifactMetadata, queryArtifacts, turboName } from "./turbo.ts";
 import { answerProperties } from "./webdav.ts";
@@ -89,7 +89,7 @@ async function getEntry(exchange: ObjectExchange, bucket: string, { name, hash }
   if (!blobs) {
     throw new CaskError("NOT_FOUND", "the result counts as missing, because it names blobs that are missing");
   }
-  await sendObjectWith(exchange, version, blobs, artifactHeaders(version));
+  await sendObject(exchange, version, { headers: artifactHeaders(version), needed: blobs });
 }
 
 function blobsFor(exchange: ObjectExchange, bucket: string, entry: ObjectVersion) {

@@ -23,6 +23,7 @@ const METHODS = ["GET", "HEAD", "PUT", "DELETE"];
 export function cockatielHandler(context: ObjectApiContext): RequestListener {
   return (req, res) => {
     measure(context, "cockatiel", req, res);
+    res.setHeader("cache-control", "no-store"); // A download replaces this.
     const answering = answer(context, req, res);
     (req.method === "PUT" ? countUpload(context, answering) : answering).catch((error: unknown) =>
       sendError(req, res, error, context),
@@ -33,14 +34,19 @@ export function cockatielHandler(context: ObjectApiContext): RequestListener {
 async function answer(context: ObjectApiContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const isRead = req.method === "GET" || req.method === "HEAD";
   const action = isRead ? "s3:GetObject" : changeBy(req);
-  const check = (scope: string) =>
-    context.access.check(req, { action, bucket: COCKATIEL_BUCKET, scope, ...FOR_WHOLE_KEYS });
+  const questionAbout = (scope: string) => ({ action, bucket: COCKATIEL_BUCKET, scope, ...FOR_WHOLE_KEYS }) as const;
+  const check = (scope: string) => context.access.check(req, questionAbout(scope));
   const name = decodePath(pathOf(req).slice(1));
   await context.access.prepare(COCKATIEL_BUCKET, isRead);
   check(name);
   if (isRead && name === "_status") return sendJson(res, 200, await statusOf(context));
   const exchange = { context, req, res };
-  if (isRead) return sendObject(exchange, await context.uniqueObjects.find(name), { "cache-control": CACHE_CONTROL });
+  if (isRead) {
+    return sendObject(exchange, await context.uniqueObjects.find(name), {
+      headers: { "cache-control": CACHE_CONTROL },
+      isPublic: () => context.access.mayEverybody(req, questionAbout(name)),
+    });
+  }
   await checkNow(context.objects, { bucket: COCKATIEL_BUCKET, name }, req.headers); // a name keeps its content
   if (req.method === "PUT") return putObject(exchange, name, check);
   if (req.method === "DELETE") {

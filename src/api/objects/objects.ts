@@ -10,6 +10,7 @@ import { httpDate, parseDate } from "../../http/transfer/dates.ts";
 import { checkNow, expectedBy } from "../../http/transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal, type Headers, STALE, serveContent } from "../../http/transfer/serve-content.ts";
+import { privateCacheControl, varyBy } from "../../http/transfer/shared-caches.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { COCKATIEL_BUCKET, etagOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import { noSuchObject } from "../../objects/lookup.ts";
@@ -36,6 +37,9 @@ import { checkLink } from "./share.ts";
 /** Headers of an upload that are sent with each download. */
 const KEPT_HEADERS = ["cache-control", "content-disposition", "content-encoding", "content-language"];
 
+/** An object may be overwritten a moment later. A cache must therefore ask again for each client, which also authorizes it. */
+const REVALIDATED = "no-cache";
+
 const METADATA_PREFIX = "x-cask-meta-";
 const METADATA_MAX_BYTES = 8_192;
 
@@ -55,10 +59,8 @@ export async function answerObjects(
   if (req.method === "GET" || req.method === "HEAD") {
     const query = req.url?.includes("?") ? queryIn(req) : null;
     const isEarlier = query !== null && asksForHistory(query);
-    return sendObject(
-      exchange,
-      await (isEarlier ? findEarlier(exchange, { bucket, name }, query) : context.objects.find(bucket, name)),
-    );
+    if (isEarlier) return sendObject(exchange, await findEarlier(exchange, { bucket, name }, query));
+    return sendCurrentObject(exchange, await context.objects.find(bucket, name));
   }
   const changing = answerChange(exchange, { bucket, name });
   if (req.method === "DELETE") return changing;
@@ -98,12 +100,12 @@ export async function answerPublic(
     query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
   if (!isLink) {
     const download = { req, caller: context.access.callerOf(req), bucket: location.bucket, scope: location.name };
-    return sendObject(exchange, await publicObject(context, { ...download, action: "s3:GetObject" }, refusal));
+    return sendCurrentObject(exchange, await publicObject(context, { ...download, action: "s3:GetObject" }, refusal));
   }
   checkLink(exchange, location, query);
   // No cache may serve it after the link has expired, and a page must not pass the link on.
   const headers = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };
-  return sendObject(exchange, await context.objects.find(location.bucket, location.name), headers);
+  return sendObject(exchange, await context.objects.find(location.bucket, location.name), { headers });
 }
 
 /** Rejects unknown `X-Cask-` headers. If they were ignored, a mistyped expiry would keep the object for ever. */
@@ -121,23 +123,37 @@ function locationIn(req: IncomingMessage): ObjectLocation {
   return { bucket: decodePath(bucket), name: decodePath(name) };
 }
 
-/** Answers GET and HEAD for an object, and adds the headers in `more`. */
-export function sendObject(exchange: ObjectExchange, version: ObjectVersion, more: Headers = {}): Promise<void> {
-  return sendObjectWith(exchange, version, [], more);
+function sendCurrentObject(exchange: ObjectExchange, version: ObjectVersion): Promise<void> {
+  const object = { bucket: version.bucket, scope: version.name, file: version.details };
+  return sendObject(exchange, version, {
+    isPublic: () => exchange.context.access.isPublicObject(exchange.req, object),
+  });
 }
 
-/** Like `sendObject`, but a download also counts as a use of the `needed` objects, so that a cache keeps them as long. */
-export function sendObjectWith(
+interface Download {
+  /** Added to the object's own headers. */
+  readonly headers?: Headers;
+  /** Whether every anonymous client would get the same response. By default, that holds only without access keys. */
+  readonly isPublic?: () => boolean;
+  /** The download also counts as a use of these objects, so that a build cache keeps them as long. */
+  readonly needed?: readonly ObjectVersion[];
+}
+
+/** Answers GET and HEAD for an object. */
+export function sendObject(
   { context, req, res }: ObjectExchange,
   version: ObjectVersion,
-  needed: readonly ObjectVersion[],
-  more: Headers,
+  { headers: more = {}, isPublic = () => context.access.isOpen, needed = [] }: Download = {},
 ): Promise<void> {
   if (req.method === "GET") context.accessTimes.note([version, ...needed]);
-  // With a login cookie, the object's own `Cache-Control` could let a shared cache serve it to other users.
+  // No cache knows the login cookie, so the browser's own must not show the object after a logout.
   const own = loginCookie(req) === undefined ? more : { ...more, "cache-control": "private, no-cache" };
   const content = context.objects.content(version);
   const headers = headersOf(version, own);
+  const cacheControl = headers["cache-control"] as string;
+  if (cacheControl !== REVALIDATED && !isPublic()) headers["cache-control"] = privateCacheControl(cacheControl);
+  // For a proxy that keeps objects for a moment whatever their `Cache-Control` says, as that in the manual does.
+  if (req.headers.authorization !== undefined) varyBy(res, "authorization");
   const stallMs = context.writeTimeoutMs;
   const nowMs = context.clock.wallMs();
   return serveContent(req, res, { content, headers, stallMs, nowMs });
@@ -218,12 +234,12 @@ async function deleteObject({ context, req, res }: ObjectExchange, { bucket, nam
   res.writeHead(204).end();
 }
 
-function headersOf(version: ObjectVersion, more: Headers): Headers {
+function headersOf(version: ObjectVersion, more: Headers): Record<string, string> {
   const { name, expiresMs, details } = version;
   const isImmutable = version.bucket === COCKATIEL_BUCKET; // so its objects may be cached, also if they are stale
   const headers: Record<string, string> = {
     "content-type": details.type ?? typeOf(name) ?? "application/octet-stream",
-    "cache-control": "no-cache", // the object may be overwritten a moment later
+    "cache-control": REVALIDATED,
     "accept-ranges": "bytes",
     "last-modified": httpDate(details.modifiedMs),
     etag: `"${etagOf(version)}"`,

@@ -6,7 +6,7 @@ import { placementPage } from "../../console/placement-page.ts";
 import { sendPage } from "../../console/routes.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
-import { sendJson, wantsPage } from "../../http/transfer/responses.ts";
+import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { parseNodeId, parseNodeInfo } from "../../peer/protocol.ts";
 import { idOf, parseTable } from "../../placement/table.ts";
@@ -151,8 +151,11 @@ async function forget(context: OperatorContext, req: Request, res: Response): Pr
 /** Moves all blobs off this node, or stops that with `cancel=true`. Responds with the progress. */
 async function drain(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
-  const cancels = String(given["cancel"] ?? "false") === "true";
-  if (cancels) await context.antiEntropy.drain.cancel();
+  // A request that was meant to cancel, or to drain another node, must not drain this one.
+  assertKnown("field", Object.keys(given), ["secret", "cancel"]);
+  const cancel = String(given["cancel"] ?? "false");
+  if (cancel !== "true" && cancel !== "false") throw new CaskError("BAD_REQUEST", "cancel: expected true or false");
+  if (cancel === "true") await context.antiEntropy.drain.cancel();
   else
     await context.antiEntropy.drain.begin(refusalToDrain(context, await takeSurvey(context), [context.cluster.uuid]));
   answerForm(req, res, { text: context.antiEntropy.drain.status().text, json: context.antiEntropy.drain.status() });
@@ -182,13 +185,22 @@ async function switchWorker(context: OperatorContext, req: Request, res: Respons
   answerForm(req, res, { text: `${worker.name} ${action}d`, json: worker.status() });
 }
 
-/** Applies the placement `table` from an earlier GET response. Without that field, makes the next table. */
+/** Applies the placement `table` from an earlier GET response. Only a request without any document makes the next table. */
 async function changeTable(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
-  const { coordinator } = context;
-  const table = await coordinator.change(given["table"] === undefined ? null : parseTable(given["table"]));
+  const isEmpty = Object.keys(given).every((name) => name === "secret");
+  const table = await context.coordinator.change(isEmpty ? null : parseTable(tableIn(given)));
   const id = idOf(table);
   answerForm(req, res, { text: `placement table ${id} is in use, and other nodes fetch it now`, json: { id } });
+}
+
+function tableIn(document: Record<string, unknown>): unknown {
+  if (document["table"] !== undefined) return document["table"];
+  throw new CaskError(
+    "BAD_REQUEST",
+    "the request has no field `table`, and nothing was changed. Send the whole JSON that GET /placement/ returns, or an " +
+      "empty request to make the next table",
+  );
 }
 
 /**
@@ -202,6 +214,7 @@ async function found(
   given: Record<string, unknown>,
 ): Promise<void> {
   authorize(context, req, given);
+  assertKnown("field", Object.keys(given), ["secret", "bucket"]);
   const bucket = given["bucket"] ?? req.query["bucket"] ?? null;
   if (bucket !== null) checkBucket(String(bucket));
   const discard = req.method === "DELETE" ? String(req.query["ids"]).split(",") : undefined;

@@ -10,12 +10,16 @@ const QUEUES_COUNT = 16;
 /** Listens on one port with several queues, where the system can do that. A port that is in use is refused. */
 export class Acceptors {
   private readonly server: Server;
+  private readonly onDrop: (remoteAddress: string | undefined) => void;
   private readonly others: Server[] = [];
   /** Promises for the closing of adopted connections, which no accept queue tracks. */
   private readonly adopted = new Set<Promise<unknown>>();
 
-  constructor(server: Server) {
+  /** `onDrop` is called for each connection that is closed at once, because there are too many. */
+  constructor(server: Server, onDrop: (remoteAddress: string | undefined) => void) {
     this.server = server;
+    this.onDrop = onDrop;
+    this.reportDrops(server);
   }
 
   /** Resolves with the port. Rejects with the error of the system, for example if the port is in use. */
@@ -33,6 +37,7 @@ export class Acceptors {
         this.server.emit("connection", socket);
       });
       other.maxConnections = this.server.maxConnections;
+      this.reportDrops(other);
       await listenOn(other, { host, port: free, reusePort: true });
       this.others.push(other);
     }
@@ -42,6 +47,7 @@ export class Acceptors {
   adopt(socket: Socket): void {
     const { server, others, adopted } = this;
     if (!server.listening || adopted.size >= server.maxConnections * (others.length + 1)) {
+      if (server.listening) this.onDrop(socket.remoteAddress);
       socket.destroy();
       return;
     }
@@ -59,6 +65,10 @@ export class Acceptors {
     // http.Server's own `close` would close connections to which the fast path still sends
     await Promise.all(servers.map((each) => new Promise((resolve) => Server.prototype.close.call(each, resolve))));
     await Promise.all(this.adopted);
+  }
+
+  private reportDrops(queue: Server): void {
+    queue.on("drop", (connection) => this.onDrop(connection?.remoteAddress));
   }
 }
 

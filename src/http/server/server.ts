@@ -7,6 +7,7 @@ import type { SecureContext } from "node:tls";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { CONNECTIONS_MAX_COUNT, STOP_TIMEOUT_MS } from "../../core/limits.ts";
+import type { Logger } from "../../core/log.ts";
 import { FastPath, type FastPathOptions } from "../transfer/fast-path.ts";
 import { Acceptors } from "./acceptors.ts";
 import { PipelinedRequests } from "./pipelining.ts";
@@ -15,6 +16,7 @@ import { PipelinedRequests } from "./pipelining.ts";
 const { createServer } = process.getBuiltinModule("node:http");
 
 const STOP_LOOK_EVERY_MS = 50;
+const REPORT_DROPS_EVERY_MS = 60_000;
 
 export interface ServerOptions {
   readonly handler: RequestListener;
@@ -33,6 +35,7 @@ export interface ServerOptions {
   /** Called when the server stops. It must end long-lived responses, such as event streams. */
   readonly onStop?: () => void;
   readonly clock: Clock;
+  readonly log: Pick<Logger, "warn">;
 }
 
 /** Proxies reuse connections for up to two minutes (Caddy), and fail if a node has closed one. */
@@ -53,6 +56,7 @@ export class HttpServer {
   private readonly fastPath: FastPath | undefined;
   private readonly turns: PipelinedRequests;
   private stopping = false;
+  private dropReportedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ServerOptions) {
     this.options = options;
@@ -81,11 +85,12 @@ export class HttpServer {
       continueWhenRead(request, response);
       handler(request, response);
     });
-    this.acceptors = new Acceptors(this.server);
+    const maxCount = connectionsMax();
+    this.acceptors = new Acceptors(this.server, (from) => this.reportDrop(maxCount, from));
     this.server.headersTimeout = options.headTimeoutMs;
     this.server.requestTimeout = 0; // a long upload is fine as long as it makes progress
     this.server.keepAliveTimeout = KEEP_ALIVE_MS;
-    this.server.maxConnections = connectionsMax();
+    this.server.maxConnections = maxCount;
     // A client may close its sending side as soon as it has sent the request.
     Object.assign(this.server, { httpAllowHalfOpen: true });
     this.server.on("clientError", (error: NodeJS.ErrnoException, socket) => {
@@ -112,6 +117,22 @@ export class HttpServer {
   /** Serves a connection that was accepted at another port. */
   adopt(socket: Socket): void {
     this.acceptors.adopt(socket);
+  }
+
+  /** The client sees only a closed connection, so the log has to give the reason. */
+  private reportDrop(maxCount: number, from: string | undefined): void {
+    const { clock, log, portSetting = "CASK_PORT" } = this.options;
+    if (clock.nowMs() - this.dropReportedMs < REPORT_DROPS_EVERY_MS) return;
+    this.dropReportedMs = clock.nowMs();
+    const advice =
+      maxCount < CONNECTIONS_MAX_COUNT
+        ? "raise the limit of open files (ulimit -n, or LimitNOFILE= of systemd)"
+        : "spread the clients over more nodes";
+    log.warn(
+      { from },
+      `new connections are dropped, because the port of ${portSetting} is at its limit of about ${maxCount} connections. ` +
+        `Look for a client that leaves its connections open, or ${advice}`,
+    );
   }
 
   /**

@@ -26,7 +26,7 @@ const FIELDS_MAX_BYTES = 2 ** 20;
 
 export type UploadOfUnknownKey = UploadBody & Pick<Upload, "sizeBytes" | "complete">;
 
-/** The first file named `file`. Small forms are parsed as a whole, which is much faster. */
+/** The file named `file`, which must be the only one. Small forms are parsed as a whole, which is much faster. */
 export async function formUpload(req: IncomingMessage, timing: ReadTiming): Promise<UploadOfUnknownKey> {
   const length = contentLength(req) ?? Number.POSITIVE_INFINITY;
   const whole = { sizeBytes: undefined, complete: async () => undefined };
@@ -183,7 +183,10 @@ async function* withErrors(file: Readable): AsyncGenerator<Uint8Array> {
 type IsFile = BusboyConfig["isPartAFile"];
 type ObjectPart = Pick<Form, "filename" | "type"> & { readonly file: Readable };
 
-/** `onFile` gets the first file named `file`. Other files are discarded. */
+/**
+ * `onFile` gets the file named `file`. Any other file fails the form, because a success would tell the client that it is
+ * stored too. A browser sends a file input without a choice as a file with neither a name nor bytes, which does not count.
+ */
 function openParser(headers: IncomingHttpHeaders, onFile: (part: ObjectPart) => void, isFile?: IsFile): BusboyInstance {
   const parser = newParser(headers, isFile);
   parser.once("partsLimit", () =>
@@ -192,16 +195,24 @@ function openParser(headers: IncomingHttpHeaders, onFile: (part: ObjectPart) => 
   let isFound = false;
   return parser.on("file", (name: string, file: Readable, filename = "", _encoding: string, type: string) => {
     file.on("error", () => undefined); // the parser's own error says it
-    if (name !== "file" || isFound) return void file.resume();
-    isFound = true;
-    onFile({ file, filename, type });
+    if (name === "file" && !isFound) {
+      isFound = true;
+      onFile({ file, filename, type });
+      return;
+    }
+    const refuse = () => parser.destroy(furtherFile(name));
+    file.on("data", refuse);
+    if (filename !== "") refuse();
   });
 }
 
 function newParser(headers: IncomingHttpHeaders, isPartAFile: IsFile): BusboyInstance {
   try {
     return new (busboy().Busboy)({
-      headers: headers as BusboyHeaders,
+      // OkHttp's builder of forms uses multipart/mixed unless it is told otherwise.
+      headers: {
+        "content-type": headers["content-type"]?.replace(/^multipart\/mixed\b/i, "multipart/form-data"),
+      } as BusboyHeaders,
       ...(isPartAFile && { isPartAFile }),
       limits: {
         parts: MULTIPART_PARTS_MAX_COUNT,
@@ -221,4 +232,15 @@ function malformed(error: unknown): CaskError {
 
 function noFile(): CaskError {
   return new CaskError("BAD_REQUEST", 'no file in the field "file": try curl -F file=@NAME');
+}
+
+function furtherFile(field: string | undefined): CaskError {
+  const problem =
+    field === "file"
+      ? "the form has a second file"
+      : `the form has a file in the field "${field?.slice(0, 100) ?? ""}"`;
+  return new CaskError(
+    "BAD_REQUEST",
+    `${problem}. A request stores one file, from the field "file": try curl -F file=@NAME`,
+  );
 }

@@ -21,6 +21,7 @@ export const STATUS_OF_CODE: Record<ErrorCode, number> = {
   READ_ONLY: 503,
   TOO_FEW_COPIES: 503,
   NOT_FOUND: 404,
+  NO_ROUTE: 404,
   DELETED: 410,
   CURSOR_EXPIRED: 410,
   NAME_DELETED: 409,

@@ -20,7 +20,10 @@ export async function uploadOf(req: IncomingMessage, timing: ReadTiming, named?:
   assertWhole(req);
   const expected = named ?? expectedKey(req);
   const type = req.headers["content-type"] ?? "";
-  const body = /^multipart\//i.test(type) ? await formUpload(req, timing) : raw(req, timing);
+  const isMultipart = /^multipart\//i.test(type);
+  // With a hash to compare, the client has said which bytes it means.
+  if (!isMultipart && expected === undefined && /;\s*boundary\s*=/i.test(type)) throw formOfOtherType(type);
+  const body = isMultipart ? await formUpload(req, timing) : raw(req, timing);
   const isForm = expected === undefined && /^application\/x-www-form-urlencoded/i.test(type);
   return { ...(isForm ? unaltered(body) : body), expected };
 }
@@ -48,6 +51,15 @@ function alteredByForm(): CaskError {
     "a file sent as application/x-www-form-urlencoded may have been altered. " +
       'Use curl -F file=@NAME; in an HTML form, set enctype="multipart/form-data"; ' +
       "for a raw body, send Content-Type: application/octet-stream",
+  );
+}
+
+/** curl appends the boundary of `-F` to any type that it is given. As a raw body, the file would be stored with its envelope. */
+function formOfOtherType(type: string): CaskError {
+  return new CaskError(
+    "BAD_TYPE",
+    `the Content-Type ${type.split(";", 1)[0]?.slice(0, 100)} has a boundary, as only that of a form has. ` +
+      "Send a form as multipart/form-data, and a raw body without a boundary",
   );
 }
 

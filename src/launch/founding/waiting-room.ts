@@ -33,8 +33,9 @@ export class WaitingRoom {
     };
     const s3: RequestListener = (_req, res) =>
       res.writeHead(503, { "content-type": "application/xml" }).end(s3Refusal(this.reasonForS3));
-    this.certificates = new Certificates({ config, clock, log: silentLogger() }); // the nodes report invalid files
-    const shared = { ...this.certificates.serverOptions, headTimeoutMs: config.CASK_READ_TIMEOUT, clock };
+    const log = silentLogger(); // The nodes report invalid certificates, and a connection gets only a refusal here.
+    this.certificates = new Certificates({ config, clock, log });
+    const shared = { ...this.certificates.serverOptions, headTimeoutMs: config.CASK_READ_TIMEOUT, clock, log };
     const serve = (
       portSetting: "CASK_PORT" | "CASK_GOSSIP_PORT" | "CASK_S3_API_PORT",
       handler: RequestListener,

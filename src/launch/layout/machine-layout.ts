@@ -205,6 +205,7 @@ export class MachineLayout {
     const { folder, stateFolder } = drive;
     const { log } = this.services;
     if (drive.isRecordDamaged) log.warn({}, `the layout record of ${folder} is damaged, and is rewritten`);
+    for (const problem of Object.values(drive.secrets?.unreadable ?? {})) log.warn({}, problem);
     if (drive.node && drive.node !== record.node)
       log.warn({}, `the node ${drive.node} of ${folder} is now ${record.node}`);
     if (drive.state === "empty") {

@@ -1,5 +1,6 @@
 import { hash } from "node:crypto";
 import * as v from "valibot";
+import { systemCode } from "../../core/errors.ts";
 import { count, type Parsed, text } from "../../core/json.ts";
 import { StateFile } from "../../storage/fs/state-file.ts";
 import { NewerFormat } from "../../storage/fs/volume-record.ts";
@@ -36,13 +37,16 @@ export type Slot = Parsed<typeof SLOT>;
 export type Layout = Parsed<typeof LAYOUT>;
 export type LayoutRecord = Parsed<typeof RECORD>;
 
-/** Returns null if there is no record. Rejects with BAD_ROOT if a later version wrote it. */
+/** Returns null if there is no record. Rejects with BAD_ROOT if a later version wrote it, or it can't be opened. */
 export async function readRecord(stateFolder: string): Promise<LayoutRecord | "damaged" | null> {
   try {
     const value = await new StateFile(stateFolder, FILE).read(parseRecord);
     return value && parseRecord(value);
   } catch (error) {
     if (error instanceof NewerFormat) throw error;
+    // A record that this process may not read, for example, is intact. Only a bad sector counts as damage.
+    const code = systemCode((error as Error).cause);
+    if (code !== undefined && code !== "EIO") throw error;
     return "damaged";
   }
 }

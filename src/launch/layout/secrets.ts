@@ -2,12 +2,12 @@ import { rename } from "node:fs/promises";
 import path from "node:path";
 import { OWN_FOLDER } from "../../config/minio/folder.ts";
 import { cannotStart } from "../../config/minio/variables.ts";
+import { messageOf, systemCode } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { type OpenedFile, openSecretFile, readSecretFile, writeSecretFile } from "../../encryption/secret-file.ts";
 
-const GENERATED_FILE = "cluster-secret";
-const DERIVED_FILE = "derived-secrets";
+const FILE_OF = { generated: "cluster-secret", derived: "derived-secrets" } as const;
 
 /** Stored access keys are re-encrypted within seconds of a change, so few former secrets are ever needed. */
 const DERIVED_MAX_COUNT = 8;
@@ -20,16 +20,32 @@ export interface StoredSecrets {
   readonly derived: readonly string[];
 }
 
+type Kind = keyof StoredSecrets;
+
 /** The contents of a drive's two files, which may be encrypted. */
-export type SecretFiles = { readonly [kind in keyof StoredSecrets]?: string | undefined };
+export interface SecretFiles extends Readonly<Partial<Record<Kind, string | undefined>>> {
+  /** For each file that exists but can't be read, the problem and what to do. It may well hold an intact secret. */
+  readonly unreadable?: Readonly<Partial<Record<Kind, string>>>;
+}
 
 const fileIn = (folder: string, name: string) => path.join(folder, OWN_FOLDER, name);
 
 export async function readSecrets(folder: string): Promise<SecretFiles> {
-  const [generated, derived] = await Promise.all(
-    [GENERATED_FILE, DERIVED_FILE].map((name) => readSecretFile(fileIn(folder, name))),
-  );
-  return { generated, derived };
+  const unreadable: Partial<Record<Kind, string>> = {};
+  const read = (kind: Kind) =>
+    readSecretFile(fileIn(folder, FILE_OF[kind])).catch((error: unknown) => {
+      unreadable[kind] = cannotRead(fileIn(folder, FILE_OF[kind]), error);
+      return undefined;
+    });
+  const [generated, derived] = await Promise.all([read("generated"), read("derived")]);
+  return { generated, derived, unreadable };
+}
+
+function cannotRead(file: string, error: unknown): string {
+  const advice = ["EACCES", "EPERM"].includes(systemCode(error) ?? "")
+    ? `Let the user ${process.getuid?.()} read it, for example with chown -R`
+    : "Check the drive, or restore the file from another drive of this machine";
+  return `${file} can't be read (${messageOf(error)}). ${advice}`;
 }
 
 export function openSecrets(contents: SecretFiles | undefined, keyring: Keyring) {
@@ -44,6 +60,8 @@ export function openSecrets(contents: SecretFiles | undefined, keyring: Keyring)
     files,
     generated,
     derived,
+    /** Why one of the files can't be read, if so. */
+    readProblem: contents?.unreadable?.generated ?? contents?.unreadable?.derived,
     /** The file of `generated` exists, but holds no secret. */
     isDamaged: files.generated.text !== undefined && !generated && files.generated.lockedBy.length === 0,
     /** The master keys of locked files, unless the operator has declared them lost. */
@@ -63,10 +81,8 @@ export function joinSecrets(copies: readonly StoredSecrets[], current?: string) 
 }
 
 export function damagedSecretError(folder: string): Error {
-  const file = fileIn(folder, GENERATED_FILE);
-  return cannotStart(
-    `${file} is empty, damaged or unreadable. Restore it, or delete it and add the stored access keys again`,
-  );
+  const file = fileIn(folder, FILE_OF.generated);
+  return cannotStart(`${file} is empty or damaged. Restore it, or delete it and add the stored access keys again`);
 }
 
 export function lockedSecretMessage(folder: string, ids: readonly string[]): string {
@@ -75,12 +91,12 @@ export function lockedSecretMessage(folder: string, ids: readonly string[]): str
 
 /** Keeps a generated secret whose master key is lost, because the key may be found again. */
 export function setAside(folder: string, keyId: string): Promise<void> {
-  return rename(fileIn(folder, GENERATED_FILE), fileIn(folder, `${GENERATED_FILE}.lost-${keyId}`));
+  return rename(fileIn(folder, FILE_OF.generated), fileIn(folder, `${FILE_OF.generated}.lost-${keyId}`));
 }
 
 /**
  * Writes what the drive lacks, or has for other master keys. A differing generated secret stays, because it may be the
- * undamaged one. Nothing is re-encrypted with unconfirmed keys, because a refused start must not lock the next one out.
+ * undamaged one, and so does a file that can't be read. Nothing is re-encrypted with unconfirmed keys, because a refused start must not lock the next one out.
  */
 export async function saveSecrets(
   folder: string,
@@ -88,12 +104,16 @@ export async function saveSecrets(
   { keyring, areConfirmed }: { readonly keyring: Keyring; readonly areConfirmed: boolean },
   random: Random,
 ): Promise<void> {
-  const { files, ...found } = openSecrets(await readSecrets(folder), keyring);
-  const write = (name: string, text: string) => writeSecretFile(fileIn(folder, name), text, keyring, random);
+  const contents = await readSecrets(folder);
+  const { files, ...found } = openSecrets(contents, keyring);
+  const write = async (kind: Kind, text: string) => {
+    if (contents.unreadable?.[kind] === undefined)
+      await writeSecretFile(fileIn(folder, FILE_OF[kind]), text, keyring, random);
+  };
   const hasOutdatedKeys = ({ isCurrent }: OpenedFile) => areConfirmed && !isCurrent;
   const generated = found.generated ?? wanted.generated;
-  if (generated && (!found.generated || hasOutdatedKeys(files.generated))) await write(GENERATED_FILE, generated);
+  if (generated && (!found.generated || hasOutdatedKeys(files.generated))) await write("generated", generated);
   const derived = joinSecrets([wanted, found]).derived.join("\n");
   if (derived && (derived !== found.derived.join("\n") || hasOutdatedKeys(files.derived)))
-    await write(DERIVED_FILE, derived);
+    await write("derived", derived);
 }

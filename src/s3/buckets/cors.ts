@@ -7,6 +7,7 @@ import {
   problemOfRules,
   RULES_MAX_COUNT,
 } from "../../http/transfer/cors-rules.ts";
+import { varyBy } from "../../http/transfer/shared-caches.ts";
 import type { S3Context } from "../../serving/context.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
@@ -122,7 +123,7 @@ export function setCorsHeaders(
   // for multipart uploads
   response.setHeader("access-control-expose-headers", [...new Set([...exposed, "ETag"])].join(", "));
   response.setHeader("access-control-allow-credentials", String(!isPublic));
-  response.setHeader("vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
+  varyBy(response, "Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
 }
 
 function appliesTo({ origins, methods }: CorsRule, origin: string, method: string): boolean {

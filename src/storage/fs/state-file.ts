@@ -28,7 +28,11 @@ export class StateFile {
       text = await readCopied(this.files, this.file, (value) => isLater(value) || check?.(value));
     } catch (error) {
       if (systemCode(error) === "ENOENT") return null;
-      throw new CaskError("BAD_ROOT", `cannot read ${this.file}; check the folder's permissions`, error);
+      throw new CaskError(
+        "BAD_ROOT",
+        `cannot read ${this.file} (${systemCode(error)}); check its owner and permissions, and the disk`,
+        error,
+      );
     }
     await this.settle();
     return this.parse(text);

@@ -323,3 +323,11 @@ test("the list of replicas has the owners, and what each node knows", async () =
     "n2,http://n2,false,present,6,",
   ]);
 });
+
+test.each([
+  ["POST /drain/", { cancel: 1 }, "cancel: expected true or false"],
+  ["POST /drain/", { uuid: "another node" }, "the field uuid is not supported"],
+  ["POST /files-found/", { buckets: "docs" }, "the field buckets is not supported"],
+])("%s with %j is refused instead of doing its default", async (request, fields, message) => {
+  expect(await send(request, fields)).toMatchObject({ status: 400, text: expect.stringContaining(message) });
+});

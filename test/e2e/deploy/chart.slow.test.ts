@@ -215,3 +215,19 @@ const ALL = {
       expect(readFileSync(join("deploy/kubernetes", name), "utf8")).toBe(readFileSync(join(folder, name), "utf8"));
   });
 });
+
+(hasHelm ? test : test.skip)("lists a variable once if a value replaces it, and keeps what others refer to", () => {
+  const settings = { CASK_BASE_URL: "http://own:8080", CASK_ZONE: "rack", CASK_KEEP_FREE: "1GB" };
+  const extraEnv = ["CASK_UUID", "POD_IP", "CASK_KEEP_FREE", "CASK_CLUSTER_SECRET_FILE"].map((name) => ({
+    name,
+    value: "extra",
+  }));
+  const [, env = ""] =
+    / env:\n(.*?)\n {10}\S/s.exec(helm("template store", { nodes: 3, disks: 2, settings, extraEnv })) ?? [];
+  const names = [...env.matchAll(/^ {12}- (?:\{ ?)?"?name"?: ?"?(\w+)/gm)].map(([, name]) => name);
+  expect(names).toEqual([...new Set(names)]);
+  expect(names).toEqual(expect.arrayContaining([...Object.keys(settings), ...extraEnv.map(({ name }) => name)]));
+  expect(env).toContain("http://own:8080");
+  expect(env).not.toContain("1GB");
+  expect(env).toMatch(/name: CHART_POD_IP\n.*\$\(CHART_POD_IP\)/s);
+});

@@ -5,15 +5,15 @@ import type { S3 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
 import { importFully } from "../../support/import/command.ts";
+import { SwitchingMove } from "../../support/import/switching.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import {
   keyWithDigit,
   type OtherServer,
   startGarage,
   startSeaweedFs,
   startVersitygw,
-} from "../../support/import/other-servers.ts";
-import { SwitchingMove } from "../../support/import/switching.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+} from "../../support/s3/other-servers.ts";
 import { noise, versionsOf } from "../../support/takeover/sample.ts";
 import { CASK, Server } from "../../support/takeover/server.ts";
 

@@ -7,6 +7,7 @@ import { connect, Server } from "node:net";
 import * as tls from "node:tls";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { MIB, STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
+import { silentLogger } from "../../../src/core/log.ts";
 import type { ServerOptions } from "../../../src/http/server/server.ts";
 import { HttpServer } from "../../../src/http/server/server.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -50,7 +51,15 @@ describe.each(["http", "https"] as const)("a server that shuts down (%s)", (prot
 
   async function serving(handler: RequestListener) {
     const clock = new StopClock();
-    const server = new HttpServer({ handler, host: AT.host, port: 0, headTimeoutMs: 30_000, clock, tls: pair });
+    const server = new HttpServer({
+      log: silentLogger(),
+      handler,
+      host: AT.host,
+      port: 0,
+      headTimeoutMs: 30_000,
+      clock,
+      tls: pair,
+    });
     return { server, clock, port: await server.start() };
   }
 
@@ -112,7 +121,7 @@ describe.each(["http", "https"] as const)("a server that shuts down (%s)", (prot
 test("a client that closes its side after the request still receives the response", async () => {
   const handler: RequestListener = (_req, res) => void setImmediate(() => res.end("a response"));
   const options = { handler, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new SystemClock(), tls: undefined };
-  const server = new HttpServer(options);
+  const server = new HttpServer({ ...options, log: silentLogger() });
   const socket = connect(await server.start(), AT.host);
   socket.end("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
   expect(Buffer.concat(await socket.toArray()).toString()).toContain("a response");
@@ -121,7 +130,7 @@ test("a client that closes its side after the request still receives the respons
 
 test("new connections get a renewed certificate", async () => {
   const options = { handler: () => undefined, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new StopClock() };
-  const server = new HttpServer({ ...options, tls: selfSigned("one") });
+  const server = new HttpServer({ log: silentLogger(), ...options, tls: selfSigned("one") });
   const port = await server.start();
   const nameAt = async () => {
     const socket = await SILENT.https(port);
@@ -144,6 +153,7 @@ describe("a server with a manual clock", () => {
     const responses: ServerResponse[] = [];
     const handler: RequestListener = (_req, res) => void responses.push(res);
     const server = new HttpServer({
+      log: silentLogger(),
       handler,
       host: AT.host,
       port: 0,
@@ -255,6 +265,7 @@ if (process.platform !== "linux") console.log("server: several accept queues are
   async () => {
     const listen = jest.spyOn(Server.prototype, "listen");
     const server = new HttpServer({
+      log: silentLogger(),
       handler: jest.fn(),
       host: AT.host,
       port: 0,
@@ -282,10 +293,7 @@ test("over TLS, an upload may arrive before the last response has drained", asyn
     );
   };
   const options = { handler, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new StopClock() };
-  const server = new HttpServer({
-    ...options,
-    tls: selfSigned(),
-  });
+  const server = new HttpServer({ log: silentLogger(), ...options, tls: selfSigned() });
   const socket = await SILENT.https(await server.start());
   socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
   const received = Buffer.concat(await socket.toArray());
@@ -303,6 +311,7 @@ test("over TLS, a client that pipelines without reading is not read either", asy
   };
   const tls = selfSigned();
   const server = new HttpServer({
+    log: silentLogger(),
     handler,
     tls,
     host: AT.host,
@@ -316,4 +325,31 @@ test("over TLS, a client that pipelines without reading is not read either", asy
   socket.destroy();
   await server.stop();
   expect(await isPaused.promise).toBe(true);
+});
+
+test("connections above the limit are dropped, which the log says once a minute", async () => {
+  const listen = jest.spyOn(Server.prototype, "listen");
+  const log = { warn: jest.fn() };
+  const clock = new ManualClock();
+  const server = new HttpServer({
+    log,
+    clock,
+    handler: jest.fn(),
+    host: AT.host,
+    port: 0,
+    headTimeoutMs: 30_000,
+    tls: undefined,
+  });
+  const port = await server.start();
+  for (const queue of listen.mock.contexts as Server[]) queue.maxConnections = 0;
+  listen.mockRestore();
+  const beDropped = () => once(connect(port, AT.host).resume(), "close").catch(() => undefined);
+  for (let count = 0; count < 5; count++) await beDropped();
+  expect(log.warn.mock.calls).toEqual([
+    [{ from: AT.host }, expect.stringMatching(/connections are dropped.*CASK_PORT/)],
+  ]);
+  await clock.advance(60_000);
+  await beDropped();
+  expect(log.warn).toHaveBeenCalledTimes(2);
+  await server.stop();
 });

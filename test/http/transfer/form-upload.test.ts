@@ -41,6 +41,7 @@ async function fileOf(req: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
+const BINARY = "Content-Type: application/octet-stream\r\n";
 const FILE = 'name="file"; filename="photo.png"';
 
 test.each([0, 1, 4_096, 65_536, 65_537, 500_000, 2 ** 20 - 100, 2 ** 20, 2 ** 20 + 3_800, 2 ** 20 + 5_000, 3_000_000])(
@@ -69,12 +70,14 @@ test.each(["name=file; filename=a", 'filename="a"; name="file"', 'name="file"'])
   "accepts a file whose part header contains %s",
   async (disposition) => {
     const first = part(disposition, "bytes", "Content-Type: application/octet-stream\r\n");
-    expect((await fileOf(form([first, part(FILE, "another"), END]))).toString()).toBe("bytes");
+    expect((await fileOf(form([first, END]))).toString()).toBe("bytes");
   },
 );
 
-test("extracts the first of two files", async () => {
-  expect((await fileOf(form([part(FILE, "first"), part(FILE, "second"), END]))).toString()).toBe("first");
+test("accepts multipart/mixed", async () => {
+  const mixed = form([part(FILE, "bytes"), END]);
+  mixed.headers["content-type"] = `multipart/mixed; boundary=${BOUNDARY}`;
+  expect((await fileOf(mixed)).toString()).toBe("bytes");
 });
 
 describe.each([
@@ -84,9 +87,22 @@ describe.each([
 ])("a %s form", (_name, size) => {
   const bytes = Buffer.alloc(size, "a");
 
+  test("may have a file input in which nothing was chosen", async () => {
+    const unused = part('name="icon"; filename=""', "", BINARY);
+    expect((await fileOf(form([unused, part(FILE, bytes), unused, END]))).equals(bytes)).toBe(true);
+  });
+
   test.each([
     ["has no file", [part('name="file"', bytes, ""), END], "no file in the field"],
-    ["has a file under another name", [part('name="other"; filename="a"', bytes), END], "no file in the field"],
+    ["has a file under another name", [part('name="other"; filename="a"', bytes), END], 'a file in the field "other"'],
+    ["has a second file", [part(FILE, bytes), part(FILE, "second"), END], "a second file"],
+    ["has an empty second file", [part(FILE, bytes), part(FILE, ""), END], "a second file"],
+    [
+      "has a second file without a name",
+      [part(FILE, bytes), part('name="file"', "second", BINARY), END],
+      "a second file",
+    ],
+    ["has another file first", [part('name="icon"; filename="a"', "a"), part(FILE, bytes), END], 'the field "icon"'],
     ["has no end", [part(FILE, bytes)], "malformed"],
     [
       "has too many parts",
@@ -142,6 +158,10 @@ describe.each([7, 65_536])("a form for S3 in chunks of %d bytes", (chunkBytes) =
   test("has only the fields before the file", async () => {
     const later = [field("key", "later"), field("submit"), field("long", "a".repeat(66_000))];
     expect(await read(field("key"), part(FILE, "bytes"), ...later)).toEqual({ key: "value", file: "bytes" });
+  });
+
+  test("is rejected if it has a second file", async () => {
+    await expect(read(field("key"), part(FILE, "bytes"), part(FILE, "more"))).rejects.toThrow("a second file");
   });
 
   test("may have fields with a file name, and a file without one", async () => {

@@ -46,6 +46,18 @@ test("a node with a table shows it, makes the next one, and takes an earlier one
   expect(await show(node)).toMatchObject({ moves: { partitions: 1 }, table: { ...restored, version: 2 } });
 });
 
+test("a document without a table is refused, and makes no next table", async () => {
+  const node = await start({ CASK_PLACEMENT: "table" });
+  await send(node, { secret: SECRET });
+  const shown = await show(node);
+  const headers = { "x-cask-cluster-secret": SECRET, "content-type": "application/x-www-form-urlencoded" };
+  for (const body of [JSON.stringify(shown.table), `// edited\n${JSON.stringify(shown)}`, "tabel=1", "[]"]) {
+    expect((await fetch(`${node.url}/placement/`, { method: "POST", headers, body })).status).toBe(400);
+  }
+  expect((await show(node)).id).toBe(shown.id);
+  expect((await fetch(`${node.url}/placement/`, { method: "POST", headers })).status).toBe(200);
+});
+
 test("changes need the secret, a valid table, and a node that uses tables", async () => {
   const node = await start({ CASK_PLACEMENT: "table" });
   const ring = await start({});

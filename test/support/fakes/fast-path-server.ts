@@ -4,6 +4,7 @@ import type { Socket } from "node:net";
 import { type Clock, SystemClock } from "../../../src/core/async/clock.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
+import { silentLogger } from "../../../src/core/log.ts";
 import { HttpServer, type ServerOptions } from "../../../src/http/server/server.ts";
 import type { FastPathSource } from "../../../src/http/transfer/fast-path.ts";
 import type { Content } from "../../../src/http/transfer/serve-content.ts";
@@ -60,6 +61,7 @@ export class FastPathServer {
       answered: (status, seconds) => void this.answered.push(seconds < 60 ? status : `${status} after ${seconds} s`),
     };
     this.server = new HttpServer({
+      log: silentLogger(),
       handler: (req, res) => {
         this.handled.push(`${req.method} ${req.url}`);
         (handler ?? ((...both) => this.answer(...both)))(req, res);

@@ -1,4 +1,4 @@
-/** Starts Garage, SeaweedFS and versitygw on the loopback interface. */
+/** Starts Garage, SeaweedFS, versitygw, MinIO and Ceph on the loopback interface. */
 
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -8,7 +8,8 @@ import { promisify } from "node:util";
 import { S3 } from "@aws-sdk/client-s3";
 import { freePorts } from "../processes/free-ports.ts";
 import { eventually, INHERITED } from "../processes/processes.ts";
-import type { Credentials } from "../s3/signed-request.ts";
+import { startCephCluster } from "./ceph-cluster.ts";
+import type { Credentials } from "./signed-request.ts";
 
 /** Garage accepts only this form. */
 export const keyWithDigit = (digit: number) => ({ name: `GK${String(digit).repeat(24)}`, secret: "2".repeat(64) });
@@ -17,8 +18,20 @@ const KEY = keyWithDigit(1);
 
 export type OtherServer = ReturnType<typeof launch>;
 
-function launch(program: string, args: string[], folder: string, url: string, region: string, key: Credentials) {
-  const child = spawn(program, args, { cwd: folder, env: { ...INHERITED, HOME: folder }, stdio: "ignore" });
+function launch(
+  program: string,
+  args: string[],
+  folder: string,
+  url: string,
+  region: string,
+  key: Credentials,
+  variables = {},
+) {
+  const child = spawn(program, args, {
+    cwd: folder,
+    env: { ...INHERITED, HOME: folder, ...variables },
+    stdio: "ignore",
+  });
   const exited = once(child, "close");
   const credentials = { accessKeyId: key.name, secretAccessKey: key.secret };
   const s3 = new S3({
@@ -33,7 +46,7 @@ function launch(program: string, args: string[], folder: string, url: string, re
     child.kill("SIGKILL");
     await exited;
   };
-  return { url, key, s3, stop };
+  return { url, region, key, s3, stop };
 }
 
 async function prepared(server: OtherServer, prepare: () => Promise<unknown>): Promise<OtherServer> {
@@ -99,4 +112,31 @@ export async function startVersitygw(folder: string, key = KEY): Promise<OtherSe
   args.push("posix", "--versioning-dir", versions, data);
   const server = launch("versitygw", args, folder, `http://127.0.0.1:${port}`, "us-east-1", key);
   return prepared(server, () => eventually(async () => void (await server.s3.listBuckets())));
+}
+
+export async function startMinio(folder: string, key = KEY): Promise<OtherServer> {
+  const [port] = await freePorts(1);
+  const args = ["server", join(folder, "data"), `--address=127.0.0.1:${port}`];
+  const variables = {
+    MINIO_ROOT_USER: key.name,
+    MINIO_ROOT_PASSWORD: key.secret,
+    MINIO_BROWSER: "off",
+    MINIO_UPDATE: "off",
+  };
+  const server = launch("minio", args, folder, `http://127.0.0.1:${port}`, "us-east-1", key, variables);
+  return prepared(server, () => eventually(async () => void (await server.s3.listBuckets())));
+}
+
+export async function startCeph(folder: string, key = KEY): Promise<OtherServer> {
+  const [port] = await freePorts(1);
+  const cluster = await startCephCluster(folder);
+  const args = [...cluster.options, "-f", `--rgw-data=${folder}`, `--rgw-frontends=beast endpoint=127.0.0.1:${port}`];
+  const gateway = launch("radosgw", args, folder, `http://127.0.0.1:${port}`, "us-east-1", key);
+  const server = { ...gateway, stop: () => gateway.stop().then(cluster.stop) };
+  return prepared(server, async () => {
+    // The gateway creates the pools that a user needs.
+    await eventually(async () => void (await fetch(server.url)), 180_000);
+    const user = ["--uid=tests", "--display-name=tests", `--access-key=${key.name}`, `--secret=${key.secret}`];
+    await cluster.run("radosgw-admin", "user", "create", ...user);
+  });
 }
