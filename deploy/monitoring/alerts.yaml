@@ -2,12 +2,26 @@
 groups:
   - name: cask
     rules:
+      # A job belongs to cask if it has that name, or has had its metrics lately. The Helm chart names it after the release.
       - alert: CaskNodeDown
-        expr: up{job="cask"} == 0
+        expr: up{job="cask"} == 0 or (up == 0 and on (job) max_over_time(cask_writeable[1d]))
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} does not respond"
           action: Start it again. If you can't, see "Nodes and disks" in docs/troubleshooting.md.
+      # Prometheus has no target for a pod that is pending, so only its peers miss it.
+      - alert: CaskNodeMissing
+        expr: max by (job) (cask_notice_severity{code="node_down"}) > 0 unless on (job) up == 0
+        for: 5m
+        annotations:
+          summary: "A member of {{ $labels.job }} is down, and is no target of Prometheus"
+          action: Run `cask status`, which names it. In Kubernetes, look for a pending pod.
+      - alert: CaskTargetsGone
+        expr: max by (job) (max_over_time(cask_writeable[1d])) unless on (job) up
+        for: 5m
+        annotations:
+          summary: "Prometheus has no target left for {{ $labels.job }}"
+          action: In Kubernetes, look for pending pods. If you have removed this cluster, the alert ends within a day.
       - alert: CaskDriveDown
         expr: cask_drive_up == 0
         for: 5m
@@ -83,6 +97,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found damaged replicas, which were replaced"
           action: Check the disk and the memory of this machine.
+      - alert: CaskReplicasVanished
+        expr: increase(cask_vanished[1d]) > 0
+        annotations:
+          summary: "Something else has deleted replicas of {{ $labels.instance }}"
+          action: Look for a lifecycle rule of its bucket, or a cleanup job on its disk. Then run `cask lost`.
+      # A pass of a large disk takes days, so one that advances is overdue only after a month.
+      - alert: CaskScrubOverdue
+        expr: (cask_scrub_due_seconds < -6 * 3600 and changes(cask_scrub_bytes[6h]) == 0) or cask_scrub_due_seconds < -30 * 86400
+        for: 15m
+        annotations:
+          summary: "The scrub of {{ $labels.instance }} is overdue, so damage may go unnoticed"
+          action: Check the worker "scrub" on the page of this node. If it runs, see "The pace of the scrub" in docs/workers.md.
       - alert: CaskReplicasUnreadable
         expr: cask_unverified > 0
         for: 1h
