@@ -1,7 +1,7 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { formatBytes, formatCount, formatSeconds } from "../core/format.ts";
+import { formatAge, formatBytes, formatCount, formatDue, formatSeconds } from "../core/format.ts";
 import { parseDuration } from "../core/quantities.ts";
 import { lacks } from "../peer/capabilities.ts";
 import { describeEncryption, describeUnsent } from "../protocol/continuous-backup.ts";
@@ -16,7 +16,7 @@ const POLLS_PER_NOTE = 10;
 /** Nodes before version 0.4 notice missing replicas only at their next comparison, by default within a minute. */
 const OLDER_NODES_WAIT_MS = 75_000;
 /** These notices mean that replicas may be missing, and that waiting does not bring them back. */
-const LACKING_CODES = ["objects_lost", "blobs_lost", "few_writers"];
+const LACKING_CODES = ["objects_lost", "blobs_lost", "few_writers", "replicas_unreadable"];
 const MARKS = { bad: "PROBLEM", warn: "note", good: "ok" } as const;
 
 /** Prints the nodes, and what needs attention. Returns false if there is a problem. */
@@ -44,6 +44,7 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
     "",
     ...lines,
     ...outlook,
+    ...describeScrubs(status),
     ...describeBlobs(status),
     ...(status.space ? describeSpace(status.space) : []),
     ...keys,
@@ -51,6 +52,12 @@ export async function showStatus(cask: Cask, terminal: Terminal): Promise<boolea
   ].join("\n");
   await terminal.result(status, text);
   return notices.every(({ level }) => level !== "bad");
+}
+
+function describeScrubs({ scrubs = [] }: StatusOfAll): string[] {
+  return scrubs.map(({ uuid, last_pass_age_seconds: age, due_seconds: due }) => {
+    return `scrub of ${uuid}: last complete pass began: ${formatAge(age)}; next: ${formatDue(due)}`;
+  });
 }
 
 function describeBackup({ continuous_backup: backup, last_backup: last }: StatusOfAll): string[] {
@@ -81,8 +88,8 @@ function describeSpace(space: ClusterSpace): string[] {
 }
 
 /**
- * Waits until all nodes run and have the replicas of everything that was acknowledged before, so that the next one may
- * stop. Returns false after the timeout.
+ * Waits until all nodes run, have looked at their storage, and have the replicas of everything that was acknowledged before. The
+ * next one may then stop, or lose its drive. Returns false after the timeout.
  */
 export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: string): Promise<boolean> {
   const clock = new SystemClock();
@@ -123,16 +130,27 @@ export function timeoutMsOf(timeout: string): number {
 
 type Recovery = Partial<StatusOfAll> & { readonly recovering: readonly string[] };
 
-function goAheadFor({ machines = [], notices = [], space }: Recovery): string {
+function goAheadFor(status: Recovery): string {
+  const { machines = [], notices = [], space } = status;
   // Nobody expects a single server to keep serving while it is stopped.
   const needed = machines.length > 1 ? machines.filter(({ may_stop }) => !may_stop) : [];
   const warnings = [...Map.groupBy(needed, ({ effect }) => effect)].map(([effect, some]) => {
     return `This cluster can't spare the machine at ${some.map(({ urls }) => urls[0]).join(" or ")}. Without it, ${effect}.`;
   });
-  const causes = notices.filter(({ code }) => code && LACKING_CODES.includes(code)).map(({ text }) => text);
+  const causes = notices
+    .filter(({ code }) => code && LACKING_CODES.includes(code))
+    .map(({ code, text, nodes }) => (code === "replicas_unreadable" ? `${nodes.join(", ")}: ${text}` : text));
   let replicas = causes.length > 0 ? "but some blobs may lack replicas" : "and have their replicas";
   if (space?.repair_waits) replicas = "but some blobs lack a replica until there is more space";
-  return [`all nodes run, ${replicas}`, ...causes, ...warnings].join("\n");
+  return [`all nodes run, ${replicas}`, ...causes, ...describeUnchecked(status), ...warnings].join("\n");
+}
+
+function describeUnchecked({ notices = [], scrubs }: Recovery): string[] {
+  // The version that reports scrubs is the first one that asks for audits.
+  if (scrubs) return notices.flatMap(({ code, text }) => (code === "storage_unchecked" ? text : []));
+  return [
+    "No storage was checked, because this node has an older version. Upgrade before you wipe or replace a drive.",
+  ];
 }
 
 async function askAboutRecovery(cask: Cask, waitedMs: number): Promise<Recovery> {
@@ -156,8 +174,11 @@ export interface DrainOptions {
 /** Moves all replicas off the node that `cask` addresses. */
 export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: DrainOptions): Promise<void> {
   const clock = new SystemClock();
+  const begunMs = clock.nowMs();
   const ask = (form: Record<string, string>) => post<Drain>(cask, pathTo("drain"), form);
+  const confirm = () => ask({ waited_ms: String(Math.floor(clock.nowMs() - begunMs)) });
   let progress = await ask(cancel ? { cancel: "true" } : {});
+  if (progress.state === "done") progress = await confirm();
   if (wait && !cancel) {
     let noted = "";
     for (let polls = 0; progress.state === "draining"; polls++) {
@@ -165,6 +186,7 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
       if (polls % POLLS_PER_NOTE === 0) noted = progress.text;
       await clock.sleep(POLL_MS);
       progress = (await cask.requests.json<NodeStatus>(pathTo("status"))).repair.drain;
+      if (progress.state === "done") progress = await confirm();
     }
     if (progress.state === "no") throw new CaskError("STOPPING", "the drain was canceled, so replicas are still here");
   }

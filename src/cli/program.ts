@@ -196,7 +196,9 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     });
   cask
     .command("wait")
-    .description("wait until all nodes run and have their replicas, so that the next one may stop")
+    .description(
+      "wait until all nodes run, have checked their storage, and have their replicas, so that the next one may stop",
+    )
     .option("--timeout <duration>", "give up after this time, with exit code 1", "10m")
     .action(async ({ timeout }) => {
       if (!(await waitForRecovery(client(), terminal(), timeout))) process.exitCode = 1;

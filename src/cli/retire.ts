@@ -18,9 +18,13 @@ export interface RetireOptions {
 /** Waits until the machine can be switched off for good. Returns false after the timeout. */
 export async function retire(cask: Cask, terminal: Terminal, name: string, options: RetireOptions): Promise<boolean> {
   const clock = new SystemClock();
-  const endMs = clock.nowMs() + timeoutMsOf(options.timeout);
+  const begunMs = clock.nowMs();
+  const endMs = begunMs + timeoutMsOf(options.timeout);
   let force = options.force === true;
-  const ask = (machine: string) => post<Retirement>(cask, pathTo("retire"), { machine, force });
+  const ask = (machine: string) => {
+    const waitedMs = Math.floor(clock.nowMs() - begunMs);
+    return post<Retirement>(cask, pathTo("retire"), { machine, force, waited_ms: String(waitedMs) });
+  };
   let progress = await ask(name);
   if (progress.warning) terminal.note(`warning: ${progress.warning}`);
   let noted = "";

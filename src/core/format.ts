@@ -57,3 +57,14 @@ export function formatDuration(ms: number): string {
   }
   return terms.join(" ") || "0 seconds";
 }
+
+/** "3 h ago"; "unknown" without a number. */
+export function formatAge(seconds: number | null | undefined): string {
+  return typeof seconds === "number" ? `${formatSeconds(seconds)} ago` : "unknown";
+}
+
+/** "in 3 h", or "due for 3 h" if that time has passed; "unknown" without a number. */
+export function formatDue(seconds: number | null | undefined): string {
+  if (typeof seconds !== "number") return "unknown";
+  return seconds > 0 ? `in ${formatSeconds(seconds)}` : `due for ${formatSeconds(-seconds)}`;
+}

@@ -193,6 +193,8 @@ function addRepair(metrics: Metrics, { antiEntropy }: StatusContext): void {
   const missing = "Replicas missing on other owners, according to the last comparison";
   const refused = "Surplus replicas kept because too few nodes confirmed theirs";
   const left = "Estimated time until the current scrub is complete";
+  const due = "Time until the next scrub is due; negative from then until it is complete";
+  const vanished = "Replicas that something else has deleted since the start";
   const unreadable = "Replicas that the scrub could not read at its last attempt";
   gauge("cask_keys", "Replicas on this node", (from) => from.inventory.keys);
   gauge("cask_stored_bytes", "Estimated size of the replicas on this node", (from) => from.scrub.storedBytes);
@@ -208,6 +210,9 @@ function addRepair(metrics: Metrics, { antiEntropy }: StatusContext): void {
   gauge("cask_scrub_visited", "Replicas read in the current scrub", (from) => from.scrub.visited);
   gauge("cask_scrub_bytes", "Bytes read by the scrub", (from) => from.scrub.bytes);
   gauge("cask_scrub_seconds_left", left, (from) => from.scrub.secondsLeft);
+  gauge("cask_scrub_age_seconds", "Time since the last complete scrub began", (from) => from.scrub.lastPassAgeSeconds);
+  gauge("cask_scrub_due_seconds", due, (from) => from.scrub.dueSeconds);
+  gauge("cask_vanished", vanished, (from) => from.vanished?.count ?? 0);
   gauge("cask_unverified", unreadable, (from) => from.scrub.unreadable);
   gauge("cask_quarantined", "Corrupt replicas in quarantine", (from) => from.quarantined);
   gauge("cask_drain_lacking", "Keys that could not be moved by a drain yet", (from) => from.drain.lacking);

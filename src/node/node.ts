@@ -135,6 +135,7 @@ export async function withParts<T>(
     compactionRate: rates.newLimit("CASK_REPAIR_RATE"),
     onNotice: (message) => log.warn({}, message),
     onLost: dependencies.onFatal,
+    ...wiring.backend,
   });
   let metastore: MetadataStore | undefined;
   try {

@@ -178,6 +178,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     pendingHandover: () => parts.objectLayer.replicator.pendingHandover(),
     isInUse: (key) => isOfLiveVersion({ backend: replicas.backend, metastore: parts.metastore }, key),
     compact: segments ? (signal) => segments.compact(signal) : undefined,
+    segments,
     settings: config,
     scrubPlace: {
       load: async () => parseScrubCheckpoint(await scrubFile.read()),

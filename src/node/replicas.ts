@@ -69,7 +69,6 @@ export async function buildReplicas(
     writes,
     onQuarantined: (key) => {
       metrics.quarantines.inc();
-      gaps.noteUnknown();
       queue.add(key, 1); // the number of good replicas is unknown and may be low
     },
     deletionOf: (key) => metastore.deletionOf(key),

@@ -67,9 +67,14 @@ export class Wiring {
     },
   };
 
+  readonly backend = {
+    onRecordMissing: () => this.parts?.antiEntropy.audit.suspect(),
+  };
+
   readonly inventory: InventoryHooks = {
     onChange: (key) => this.parts?.index?.noteReplica(key),
     onQuarantine: (key) => void this.receivers.lostBlobs?.noteQuarantined(key),
+    onLoss: (key, loss) => this.parts?.antiEntropy.noteLoss(key, loss),
   };
 
   readonly identity: IdentityHooks = {

@@ -9,6 +9,8 @@ const amount = v.custom<number>(isAmount);
 export interface OverviewRequest {
   /** Asks the node to compare its replicas ahead of its schedule. Nodes before version 0.7 ignore it. */
   readonly compare?: boolean;
+  /** Asks the node to compare its inventory with its storage. Nodes that don't report `health.audit` ignore it. */
+  readonly audit?: boolean;
 }
 
 /** A `Notice` as another node sends it. Nodes before version 0.7 send only `level` and `text`. */
@@ -26,6 +28,16 @@ const NOTICE = v.object({
 export type Condition = Parsed<typeof CONDITION>;
 const CONDITION = v.object({ code: text, reason: text });
 
+/** See `Audit`. */
+const AUDIT = v.object({
+  /** The time since the clean audit began, or null if there is none. */
+  cleanAgeMs: v.nullable(amount),
+  lossAgeMs: v.nullable(amount),
+  isPending: v.boolean(),
+  /** Why the pending audit does not end. */
+  obstacle: v.nullable(text),
+});
+
 /** What a node has measured about its health. Times are sent as ages, because clocks differ. */
 export type NodeHealth = Parsed<typeof HEALTH>;
 const HEALTH = v.object({
@@ -38,6 +50,8 @@ const HEALTH = v.object({
   /** See `ReplicaGaps`. */
   gapAgeMs: amount,
   oneDomainGapAgeMs: amount,
+  /** Version 0.9.0 and earlier ones make no audit on request. */
+  audit: v.optional(AUDIT),
   /** The base URLs of the peers that it finds persistently slow. */
   slowPeers: v.array(text),
 });
@@ -45,6 +59,14 @@ const HEALTH = v.object({
 /** Work in progress. `secondsLeft`: estimated, or null. */
 export type Progress = Parsed<typeof PROGRESS>;
 const PROGRESS = v.object({ done: amount, of: amount, secondsLeft: v.nullable(amount) });
+
+/** See `Scrub.status`. Version 0.9.0 and earlier ones send only the progress. */
+export type ScrubProgress = Parsed<typeof SCRUB>;
+const SCRUB = v.object({
+  ...PROGRESS.entries,
+  lastPassAgeSeconds: v.nullish(amount),
+  dueSeconds: v.nullish(v.number()),
+});
 
 /** How a node uses its volume. Null: unknown. */
 export type NodeSpace = Parsed<typeof SPACE>;
@@ -100,7 +122,7 @@ const OVERVIEW = v.object({
   replicas: v.nullable(amount),
   /** The progress of repair, counting the blobs that were queued since the queue was last empty. */
   repair: PROGRESS,
-  scrub: PROGRESS,
+  scrub: SCRUB,
   traffic: v.object({ end: amount, steps: v.array(v.array(amount)) }),
   /** Problems of this node alone. */
   notices: v.array(NOTICE),

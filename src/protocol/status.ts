@@ -32,8 +32,8 @@ export interface StatusOfAll extends NodeStatus {
   /** What the failure of each zone would do. */
   readonly outlook?: readonly string[];
   /**
-   * Why no node should stop now. With `&waited_ms=N`, it is empty only after all nodes have compared the replicas that they
-   * had N milliseconds ago, and ignores later uploads. Nodes before version 0.4 don't send it.
+   * Why no node should stop now. With `&waited_ms=N`, it is empty only after all nodes have audited their storage within the last N
+   * milliseconds, and compared the replicas that they had before. It ignores later uploads. Nodes before version 0.4 don't send it.
    */
   readonly recovering?: readonly string[];
   readonly machines?: readonly ListedMachine[];
@@ -41,6 +41,17 @@ export interface StatusOfAll extends NodeStatus {
   readonly space?: ClusterSpace | undefined;
   /** The standalone blobs, or null if they could not be counted. Nodes before version 0.7 don't send it. */
   readonly blobs?: BlobTotals | null;
+  /** Version 0.9.0 and earlier ones don't send it. */
+  readonly scrubs?: readonly ListedScrub[];
+}
+
+/** When a node has last read all of its replicas, and when it does so next. Null: unknown. */
+export interface ListedScrub {
+  readonly uuid: string;
+  /** The time since its last complete pass began. */
+  readonly last_pass_age_seconds: number | null;
+  /** Negative from when the next pass is due until it is complete. */
+  readonly due_seconds: number | null;
 }
 
 /** Where the space of a cluster is. */

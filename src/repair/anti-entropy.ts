@@ -7,9 +7,10 @@ import { REPAIR_BATCH_COUNT, REPAIR_RETRY_MS, TRIM_IDLE_MS, WORKER_BACKOFF_MAX_M
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
-import type { Inventory } from "../storage/inventory.ts";
+import type { Inventory, Loss } from "../storage/inventory.ts";
 import type { BackendSettings } from "../storage/open.ts";
 import type { Compacted } from "../storage/segments/compaction.ts";
+import { Audit, type Inspected } from "./audit.ts";
 import { Drain, type DrainOptions } from "./drain.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 import { LinkSharing } from "./link-sharing.ts";
@@ -17,6 +18,7 @@ import { Reconcile } from "./reconcile.ts";
 import { Refusals } from "./refusals.ts";
 import { Repair, type RepairOutcome } from "./repair.ts";
 import type { RepairQueue } from "./repair-queue.ts";
+import type { ReplicaGaps } from "./replica-gaps.ts";
 import { Scrub, type ScrubCheckpoint } from "./scrub.ts";
 import { DISK_SCHEDULE, S3_SCHEDULE } from "./scrub-schedule.ts";
 import { Trim } from "./trim.ts";
@@ -24,7 +26,9 @@ import { Trim } from "./trim.ts";
 export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendingHandover" | "isInUse"> {
   readonly backend: Inventory;
   readonly localPeer: LocalPeer;
+  readonly segments: Inspected | null;
   readonly queue: RepairQueue;
+  readonly gaps: Pick<ReplicaGaps, "noteUnknown">;
   readonly foreground: ForegroundLoad;
   readonly compact?: ((signal: AbortSignal) => Promise<Compacted>) | undefined;
   readonly identity: Pick<Identity, "incomplete" | "drainingSinceMs" | "markComplete" | "markDraining" | "markDrained">;
@@ -59,10 +63,13 @@ const IN_TRANSIT_RETRY_MS = 2_000;
 /** The background workers that keep the replicas of this node complete and correct. */
 export class AntiEntropy {
   readonly drain: Drain;
+  readonly audit: Audit;
   readonly repairWorker: Worker;
   readonly reconcileWorker: Worker;
   readonly workers: readonly Worker[];
   private readonly options: AntiEntropyOptions;
+  private readonly inventoryWorker: Worker;
+  private readonly scrubWorker: Worker;
   private readonly parts: ReturnType<AntiEntropy["build"]>;
   private readonly failures = new Map<Key, number>();
   /** Progress since the queue was last empty. */
@@ -74,6 +81,21 @@ export class AntiEntropy {
     this.options = options;
     this.parts = this.build();
     this.drain = this.parts.drain;
+    this.audit = this.parts.audit;
+    this.inventoryWorker = this.newWorker("inventory", IDLE_LOOK_MS, async (signal) => {
+      await this.audit.step(signal);
+      await this.countQuarantined();
+      return "idle";
+    });
+    this.scrubWorker = new Worker({
+      name: "scrub",
+      intervalMs: options.settings.CASK_AAE_INTERVAL,
+      step: (signal) => this.parts.scrub.step(signal),
+      onResume: () => this.parts.scrub.skipRest(),
+      clock: options.clock,
+      random: options.random,
+      log: options.log,
+    });
     this.repairWorker = this.newWorker("repair", IDLE_LOOK_MS, (signal) => this.repairSome(signal));
     this.reconcileWorker = this.newWorker("reconcile", options.settings.CASK_RECONCILE_INTERVAL, (signal) =>
       this.parts.reconcile.step(signal),
@@ -101,6 +123,7 @@ export class AntiEntropy {
       },
       quarantined: this.inQuarantine && this.inQuarantine.count + quarantined - this.inQuarantine.found,
       quarantined_since_start: quarantined,
+      vanished: this.audit.status(),
       reconcile: this.parts.reconcile.status(),
       scrub: this.parts.scrub.status(),
       trim: this.parts.trim.status(),
@@ -116,6 +139,18 @@ export class AntiEntropy {
   /** Starts a comparison ahead of its schedule, unless one is running or has just ended. */
   compareNow(): void {
     if (this.parts.reconcile.hasRested) this.reconcileWorker.wake();
+  }
+
+  /** Must be called for each replica that turns out to be gone or damaged, whoever finds that. */
+  noteLoss(key: Key, loss: Loss): void {
+    this.options.gaps.noteUnknown();
+    this.audit.noteLoss(loss);
+    if (this.parts.scrub.noteDamage(key)) this.scrubWorker.wake();
+  }
+
+  /** Why a requested audit does not end, or null. */
+  auditObstacle(): string | null {
+    return this.inventoryWorker.status().state === "paused" ? 'its worker "inventory" is paused' : this.audit.failure;
   }
 
   /** Null if nothing waits, or nothing was done yet. */
@@ -155,7 +190,15 @@ export class AntiEntropy {
       onRebuilt: () => this.rebuilt(),
       onFullyReplicated: () => cluster.noteFullyReplicated(),
     });
-    const scrub = new Scrub({
+    const audit: Audit = new Audit({
+      ...shared,
+      backend,
+      segments: this.options.segments,
+      verify: (key, signal) => scrub.visit(key, signal),
+      verifySample: (signal) => scrub.verifySample(signal),
+      onDue: () => this.inventoryWorker.wake(),
+    });
+    const scrub: Scrub = new Scrub({
       ...shared,
       load: () => scrubPlace.load(),
       save: (place) => scrubPlace.save(place),
@@ -169,7 +212,7 @@ export class AntiEntropy {
       schedule: settings.CASK_BACKEND === "s3" ? S3_SCHEDULE : DISK_SCHEDULE,
       // Nodes of Go Cask compare no digests, so only the scrub finds the replicas that they lack.
       mayRest: () => !rates.settings.isScrubConfigured && !cluster.view().nodes.some(({ peer }) => peer.isGo),
-      audit: (signal) => backend.load(signal),
+      audit: (signal) => audit.run(signal),
       onVerified: (key) => this.askGoNodes(key),
     });
     const drain = new Drain({
@@ -183,7 +226,7 @@ export class AntiEntropy {
       pendingHandover: this.options.pendingHandover,
       markDrained: () => identity.markDrained(),
     });
-    return { trim, repair, reconcile, scrub, drain };
+    return { trim, repair, reconcile, audit, scrub, drain };
   }
 
   private newWorker(name: string, intervalMs: number, step: (signal: AbortSignal) => Promise<StepResult>): Worker {
@@ -192,25 +235,12 @@ export class AntiEntropy {
   }
 
   private buildWorkers(): Worker[] {
-    const { settings, backend, compact, clock, random, log } = this.options;
+    const { compact } = this.options;
     return [
-      this.newWorker("inventory", IDLE_LOOK_MS, async (signal) => {
-        // Lists the disk once, and again only after an operation with an unknown outcome.
-        if (!backend.ready || backend.uncertainCount > 0) await backend.load(signal);
-        await this.countQuarantined();
-        return "idle";
-      }),
+      this.inventoryWorker,
       this.repairWorker,
       this.reconcileWorker,
-      new Worker({
-        name: "scrub",
-        intervalMs: settings.CASK_AAE_INTERVAL,
-        step: (signal) => this.parts.scrub.step(signal),
-        onResume: () => this.parts.scrub.skipRest(),
-        clock,
-        random,
-        log,
-      }),
+      this.scrubWorker,
       this.newWorker("trim", TRIM_IDLE_MS, (signal) => this.parts.trim.step(signal)),
       this.newWorker("drain", IDLE_LOOK_MS, (signal) => this.drain.step(signal)),
       ...(compact ? [this.newWorker("compaction", IDLE_LOOK_MS, (signal) => this.compactSome(compact, signal))] : []),

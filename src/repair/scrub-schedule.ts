@@ -9,20 +9,20 @@ export interface ScrubSchedule {
   readonly passesApartMs: number;
   /** The least time between two spot checks during a rest. */
   readonly spotCheckEveryMs: number;
-  /** Whether a spot check reads from its replica, or only looks whether it is there. */
-  readonly spotCheckReads: boolean;
+  /** On a disk, a spot check verifies bytes, and any damage ends the rest. Elsewhere it only looks whether the replica is there. */
+  readonly isDisk: boolean;
 }
 
-export const DISK_SCHEDULE: ScrubSchedule = { passesApartMs: DAY_MS, spotCheckEveryMs: 0, spotCheckReads: true };
+export const DISK_SCHEDULE: ScrubSchedule = { passesApartMs: DAY_MS, spotCheckEveryMs: 0, isDisk: true };
 
 /**
  * The provider bills each request and byte, and checks its own disks. An outage shows when the lease is renewed, and must not start
- * a pass. But a person or a lifecycle rule can empty the bucket, which only a spot check reveals.
+ * a pass. But a person or a lifecycle rule can delete replicas, which only a spot check or a listing reveals.
  */
 export const S3_SCHEDULE: ScrubSchedule = {
   passesApartMs: PASSES_APART_MAX_MS,
   spotCheckEveryMs: 300_000,
-  spotCheckReads: false,
+  isDisk: false,
 };
 
 /**

@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import type { RateLimit } from "../core/async/rate-limit.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
@@ -11,7 +12,7 @@ import { IncompleteListing } from "../storage/backend.ts";
 import type { Inventory, ReplicaTotal } from "../storage/inventory.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 import { nextPassMs, PASSES_APART_MAX_MS, type ScrubSchedule } from "./scrub-schedule.ts";
-import { type SpotCheckOptions, spotCheck } from "./spot-check.ts";
+import { randomKeys, type SpotCheckOptions, type SpotFinding, spotCheck } from "./spot-check.ts";
 
 const SCRUB_CONCURRENCY = 2;
 
@@ -36,6 +37,15 @@ export const SCRUB_SAVE_EVERY_MS = 10_000;
 /** With so many unreadable replicas, the scrub does not rest: after a restart, only a new pass finds those not saved. */
 const SAVED_UNREADABLE_MAX_COUNT = 1_000;
 
+/** How many of the damaged replicas that have ended a rest are remembered. */
+const KNOWN_DAMAGE_MAX_COUNT = 1_000;
+
+/** If a quarter of all replicas is damaged, a sample of this size shows it in 99 of 100 cases. */
+const SAMPLE_COUNT = 16;
+
+/** A large replica without fingerprints must be hashed as a whole, so spot checks verify at most one in this time. */
+const WHOLE_CHECK_EVERY_MS = 3_600_000;
+
 /** The progress of a pass, kept across restarts. Times are wall clock. */
 export interface ScrubCheckpoint {
   /** The next key to read; null: the first one. */
@@ -43,6 +53,8 @@ export interface ScrubCheckpoint {
   readonly passBegunMs: number;
   readonly visited: number;
   readonly passes: number;
+  /** When the last complete pass began. Version 0.9.0 did not save it. */
+  readonly completeBegunMs?: number | undefined;
   /** What this pass has read. */
   readonly passBytes?: number;
   /** Set between two passes, so that a restart does not begin the next one. */
@@ -59,7 +71,7 @@ interface ScrubRest {
 
 export interface ScrubOptions extends Services, SpotCheckOptions {
   readonly backend: Pick<Inventory, "keys" | "ready" | "keysIn" | "added">;
-  readonly own: Pick<LocalPeer, "getForScrub" | "openReplica" | "has">;
+  readonly own: Pick<LocalPeer, "getForScrub" | "has">;
   readonly schedule: ScrubSchedule;
   /** Number of keys on this node, for the estimate; null while unknown. */
   readonly count: () => number | null;
@@ -81,7 +93,8 @@ export interface ScrubOptions extends Services, SpotCheckOptions {
  * Reads and hashes every local replica in the order of the keys, and rests until the next pass is due.
  *
  * A rest lasts from a day to a month, and only damage to single replicas may go unnoticed for that long. So the resting scrub still makes spot
- * checks of the storage, compares the inventory with it daily, and retries the replicas that it could not read.
+ * checks of the storage, compares the inventory with it daily, and retries the replicas that it could not read. On a disk, any damage
+ * ends the rest, whoever finds it.
  */
 export class Scrub {
   private readonly options: ScrubOptions;
@@ -101,6 +114,9 @@ export class Scrub {
   private isPassWanted = false;
   private auditedMs: number;
   private spotCheckedMs: number;
+  private wholeCheckedMs = Number.NEGATIVE_INFINITY;
+  /** The damaged replicas that have ended a rest. One that stays bad must not end the next one too. */
+  private readonly knownDamage = new LRUCache<Key, true>({ max: KNOWN_DAMAGE_MAX_COUNT });
   /** When the unreadable replicas are tried again, and the wait after that attempt. */
   private retry = FIRST_RETRY;
   /** Those of the added replicas that `rest.replicaBytes` includes. */
@@ -118,10 +134,32 @@ export class Scrub {
     this.isPassWanted = true;
   }
 
+  /** One bad replica on a disk is often the first of many. Returns whether it has ended a rest. */
+  noteDamage(key: Key): boolean {
+    const isInPass = this.checkpoint !== null && !this.checkpoint.rest;
+    if (!this.options.schedule.isDisk || isInPass || this.isPassWanted || this.knownDamage.has(key)) return false;
+    this.knownDamage.set(key, true);
+    this.skipRest();
+    return true;
+  }
+
+  /** Makes some spot checks at once, if they show more than a listing does. */
+  async verifySample(signal: AbortSignal): Promise<void> {
+    if (!this.options.schedule.isDisk) return;
+    for (const key of randomKeys(this.options, SAMPLE_COUNT)) {
+      signal.throwIfAborted();
+      // Each further attempt might hang until its timeout.
+      if ((await this.check(key, signal)) === "unreadable") return;
+    }
+  }
+
   status() {
     const { checkpoint, bytes, corrupt, lastUnreadable, lastPassSeconds } = this;
     const of = this.options.count();
     const restLeftMs = this.restLeftMs();
+    const wallMs = this.options.clock.wallMs();
+    const begunMs = checkpoint?.completeBegunMs;
+    const dueMs = this.dueMs();
     return {
       passes: checkpoint?.passes ?? 0,
       visited: checkpoint?.visited ?? 0,
@@ -134,6 +172,10 @@ export class Scrub {
       /** Null during a pass, and if the passes follow each other without a rest. */
       nextPassSeconds: restLeftMs > 0 ? Math.round(restLeftMs / 1_000) : null,
       lastPassSeconds,
+      /** The time since the last complete pass began: it has seen every older replica since then. */
+      lastPassAgeSeconds: begunMs === undefined ? null : Math.max(0, Math.round((wallMs - begunMs) / 1_000)),
+      /** The time until the next pass is due. It is negative from then until that pass is complete. */
+      dueSeconds: dueMs === null ? null : Math.round((dueMs - wallMs) / 1_000) || 0,
       secondsLeft: this.secondsLeft(of),
       restlessBytesPerDay: this.restlessBytesPerDay(),
       lastUnreadable,
@@ -209,6 +251,15 @@ export class Scrub {
     return leftMs > PASSES_APART_MAX_MS + CLOCK_STEP_MAX_MS ? 0 : leftMs;
   }
 
+  /** Wall clock. Null until the checkpoint is loaded. */
+  private dueMs(): number | null {
+    if (!this.checkpoint) return null;
+    const { rest, passBegunMs } = this.checkpoint;
+    if (!rest) return passBegunMs;
+    if (!this.options.mayRest()) return passBegunMs + this.pauseMs();
+    return this.restLeftMs() > 0 ? rest.untilMs : Math.min(rest.untilMs, this.options.clock.wallMs());
+  }
+
   private async rest(signal: AbortSignal): Promise<StepResult> {
     const { clock, schedule, backend } = this.options;
     if (clock.nowMs() >= this.retry.atMs) await this.retryUnreadable(signal);
@@ -230,16 +281,32 @@ export class Scrub {
   }
 
   /**
-   * If a random replica is affected, many others probably are. A missing one therefore starts the audit, and an unreadable one
-   * the next pass. Neither repeats for the same replica: the audit takes it out of the inventory, and the pass records it.
+   * If a random replica is affected, many others probably are. A missing one therefore starts the audit, and a damaged or
+   * unreadable one the next pass.
    */
   private async checkStorage(signal: AbortSignal): Promise<void> {
-    this.spotCheckedMs = this.options.clock.nowMs();
-    const finding = await spotCheck(this.options);
-    if (!finding || this.unreadableBefore.has(finding.key)) return;
-    if (finding.fault === "missing") return this.audit(signal);
-    await this.visit(finding.key, signal); // a busy disk may miss one deadline
-    if (this.unreadable.has(finding.key)) this.skipRest();
+    const nowMs = this.options.clock.nowMs();
+    this.spotCheckedMs = nowMs;
+    const [key] = randomKeys(this.options, 1);
+    if (key === undefined) return;
+    const finding = await this.check(key, signal);
+    if (finding === "missing") await this.audit(signal);
+    if (finding === "unverified" && nowMs >= this.wholeCheckedMs + WHOLE_CHECK_EVERY_MS) {
+      this.wholeCheckedMs = nowMs;
+      await this.visit(key, signal);
+    }
+  }
+
+  /** Returns null for a replica that is known to be unreadable, which has its own retries. */
+  private async check(key: Key, signal: AbortSignal): Promise<SpotFinding | null> {
+    if (this.unreadableBefore.has(key) || this.unreadable.has(key)) return null;
+    const finding = await spotCheck(this.options, key);
+    if (finding === "damaged") this.noteDamage(key);
+    if (finding !== "unreadable") return finding;
+    await this.visit(key, signal); // a busy disk may miss one deadline
+    if (!this.unreadable.has(key)) return "sound";
+    this.noteDamage(key);
+    return finding;
   }
 
   private begin(saved: ScrubCheckpoint): ScrubCheckpoint {
@@ -276,20 +343,16 @@ export class Scrub {
     return batch;
   }
 
-  private async visit(key: Key, signal: AbortSignal): Promise<void> {
-    const { own, rate, onVerified, log } = this.options;
+  /** Hashes a replica, and quarantines or reports a bad one. Rejects only if the signal is aborted. */
+  async visit(key: Key, signal: AbortSignal): Promise<void> {
+    const { log } = this.options;
     try {
-      const body = await own.getForScrub(key, signal);
-      if (!body) return; // deleted in the meantime
-      await rate.take(body.sizeBytes, signal).catch((error: unknown) => {
-        body.close();
-        throw error;
-      });
-      this.bytes += body.sizeBytes;
-      this.read++;
-      this.unreadable.delete(key);
-      if (await verify(body, key)) onVerified(key);
-      else this.corrupt++; // now in quarantine and queued for repair
+      if (!(await this.isCorrupt(key, signal))) return;
+      this.corrupt++; // normally it is in quarantine now, and queued for repair
+      // The second read tells a replica that is stuck from one that repair has already replaced.
+      if (this.isInInventory(key) && (await this.isCorrupt(key, signal)) && this.isInInventory(key)) {
+        throw new CaskError("STORAGE_FAILED", "it is corrupt, and can't be moved to quarantine");
+      }
     } catch (error) {
       if (signal.aborted) throw error;
       if (hasCode(error, "DONT_KNOW")) return; // quarantined in the meantime
@@ -305,6 +368,27 @@ export class Scrub {
     }
   }
 
+  private async isCorrupt(key: Key, signal: AbortSignal): Promise<boolean> {
+    const { own, rate, onVerified } = this.options;
+    const body = await own.getForScrub(key, signal);
+    if (!body) return false; // deleted in the meantime
+    await rate.take(body.sizeBytes, signal).catch((error: unknown) => {
+      body.close();
+      throw error;
+    });
+    this.bytes += body.sizeBytes;
+    this.read++;
+    this.unreadable.delete(key);
+    if (!(await verify(body, key))) return true;
+    onVerified(key);
+    return false;
+  }
+
+  private isInInventory(key: Key): boolean {
+    const { backend } = this.options;
+    return backend.ready && backend.keysIn({ from: key, to: undefined }, 1)[0] === key;
+  }
+
   private async endPass(checkpoint: ScrubCheckpoint, signal: AbortSignal): Promise<StepResult> {
     const { clock } = this.options;
     await this.audit(signal);
@@ -315,7 +399,14 @@ export class Scrub {
     const rest = this.restAfter(checkpoint);
     this.averaged = this.options.backend.added;
     this.retry = FIRST_RETRY;
-    this.checkpoint = { next: null, passBegunMs: clock.wallMs(), visited: 0, passes: checkpoint.passes + 1, rest };
+    this.checkpoint = {
+      next: null,
+      passBegunMs: clock.wallMs(),
+      visited: 0,
+      passes: checkpoint.passes + 1,
+      completeBegunMs: checkpoint.passBegunMs,
+      rest,
+    };
     this.begunHere = { atMs: clock.nowMs(), visited: 0 };
     await this.save();
     return { afterMs: this.restLeftMs() > 0 ? REST_STEP_MS : this.pauseMs() };
@@ -386,7 +477,8 @@ export class Scrub {
 /** Throws BAD_ROOT if the file has another content. */
 export function parseScrubCheckpoint(value: object | null): ScrubCheckpoint | null {
   if (value === null) return null;
-  const { next, passBegunMs, visited, passes, passBytes, rest, unreadable } = value as Record<string, unknown>;
+  const fields = value as Record<string, unknown>;
+  const { next, passBegunMs, visited, passes, completeBegunMs, passBytes, rest, unreadable } = fields;
   const { untilMs, replicaBytes } = (rest ?? {}) as Record<string, unknown>;
   const isCount = (number: unknown): number is number =>
     typeof number === "number" && Number.isFinite(number) && number >= 0;
@@ -396,6 +488,7 @@ export function parseScrubCheckpoint(value: object | null): ScrubCheckpoint | nu
       passBegunMs,
       visited,
       passes,
+      ...(isCount(completeBegunMs) && { completeBegunMs }),
       ...(isCount(passBytes) && { passBytes }),
       ...(isCount(untilMs) && isCount(replicaBytes) && { rest: { untilMs, replicaBytes } }),
       ...(Array.isArray(unreadable) && { unreadable: unreadable.map(String).filter(isKey) }),

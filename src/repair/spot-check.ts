@@ -1,50 +1,58 @@
+import { hasCode } from "../core/errors.ts";
 import { KEY_BYTES, type Key, keyOfHex } from "../core/key.ts";
-import { WHOLE_RANGE } from "../core/key-range.ts";
+import { FIRST_KEY } from "../core/key-range.ts";
+import { MIB } from "../core/limits.ts";
 import type { Random } from "../core/random.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
+import { readFirstChunk, verify } from "../replica/verify.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { lacks } from "./repair-plan.ts";
 import type { ScrubSchedule } from "./scrub-schedule.ts";
 
+/** A replica without fingerprints can only be verified as a whole. A spot check does that up to this size. */
+const HASHED_MAX_BYTES = 8 * MIB;
+
 export interface SpotCheckOptions {
   readonly backend: Pick<Inventory, "ready" | "keysIn">;
-  readonly own: Pick<LocalPeer, "openReplica" | "has">;
-  readonly schedule: Pick<ScrubSchedule, "spotCheckReads">;
+  readonly own: Pick<LocalPeer, "getForScrub" | "has">;
+  readonly schedule: Pick<ScrubSchedule, "isDisk">;
   readonly random: Random;
 }
 
-type Fault = "missing" | "unreadable";
+/** `unverified`: the replica is readable, but large and without valid fingerprints. */
+export type SpotFinding = "sound" | "missing" | "damaged" | "unreadable" | "unverified";
 
-/**
- * Checks one random replica. That finds no bit rot, but storage that has failed, was unmounted or was emptied fails it whichever
- * replica it takes. Returns null if nothing is wrong.
- */
-export async function spotCheck(options: SpotCheckOptions): Promise<{ key: Key; fault: Fault } | null> {
-  const { backend, own, schedule, random } = options;
-  if (!backend.ready) return null;
+/** Keys are hashes, so those that follow a random one are a random sample. */
+export function randomKeys({ backend, random }: SpotCheckOptions, count: number): Key[] {
+  if (!backend.ready) return [];
   const from = keyOfHex(random.hex(KEY_BYTES));
-  const key = backend.keysIn({ from, to: undefined }, 1)[0] ?? backend.keysIn(WHOLE_RANGE, 1)[0];
-  if (key === undefined) return null;
-  const fault = await (schedule.spotCheckReads ? readFirstChunk(own, key) : lookFor(own, key));
-  return fault && { key, fault };
+  const following = backend.keysIn({ from, to: undefined }, count);
+  if (following.length === count) return following;
+  return [...following, ...backend.keysIn({ from: FIRST_KEY, to: from }, count - following.length)];
 }
 
-async function readFirstChunk(own: SpotCheckOptions["own"], key: Key): Promise<Fault | null> {
+/**
+ * Checks one replica at little cost. That seldom finds bit rot, but storage that has failed, or was unmounted, emptied or
+ * overwritten, fails it whichever replica it takes.
+ */
+export function spotCheck({ own, schedule }: SpotCheckOptions, key: Key): Promise<SpotFinding> {
+  return schedule.isDisk ? verifyBeginning(own, key) : lookFor(own, key);
+}
+
+async function verifyBeginning(own: SpotCheckOptions["own"], key: Key): Promise<SpotFinding> {
   try {
-    const replica = await own.openReplica(key);
-    if (!replica) return "missing";
-    try {
-      for await (const _chunk of replica.body.chunks) break;
-    } finally {
-      replica.body.close();
-    }
-    return null;
-  } catch (_readAgainByTheScrub) {
-    return "unreadable";
+    const body = await own.getForScrub(key);
+    if (!body) return "sound"; // deleted in the meantime
+    if (!body.isVerified && body.sizeBytes <= HASHED_MAX_BYTES) return (await verify(body, key)) ? "sound" : "damaged";
+    await readFirstChunk(body);
+    return body.isVerified ? "sound" : "unverified";
+  } catch (error) {
+    if (hasCode(error, "DONT_KNOW")) return "missing";
+    return hasCode(error, "CORRUPT") ? "damaged" : "unreadable";
   }
 }
 
-async function lookFor(own: SpotCheckOptions["own"], key: Key): Promise<Fault | null> {
+async function lookFor(own: SpotCheckOptions["own"], key: Key): Promise<SpotFinding> {
   const [status] = await own.has([key]);
-  return lacks(status) ? "missing" : null;
+  return lacks(status) ? "missing" : "sound";
 }

@@ -246,7 +246,7 @@ export interface StatusContext extends BaseContext {
   readonly put: Put;
   readonly cache: BlobCache;
   readonly replicator: Replicator;
-  readonly antiEntropy: Pick<AntiEntropy, "status" | "drain" | "progress" | "compareNow">;
+  readonly antiEntropy: Pick<AntiEntropy, "status" | "drain" | "progress" | "compareNow" | "audit" | "auditObstacle">;
   readonly gaps: ReplicaGaps;
   readonly erasure: Pick<Erasure, "status">;
   readonly orphans: Orphans;

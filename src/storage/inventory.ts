@@ -40,11 +40,16 @@ export interface ReplicaTotal {
 
 export const NO_REPLICAS: ReplicaTotal = { count: 0, bytes: 0 };
 
+/** `vanished`: something else has deleted the replica. `unknown`: the storage does not tell whether it is still there. */
+export type Loss = "vanished" | "damaged" | "unknown";
+
 export interface InventoryHooks {
   /** Called after each change of a key. */
   onChange(key: Key): void;
   /** Called after a replica has gone to quarantine without a replacement. */
   onQuarantine(key: Key): void;
+  /** Called when a replica that the table had turns out to be gone, damaged or out of reach. The table is correct by then. */
+  onLoss(key: Key, loss: Loss): void;
 }
 
 export interface InventoryOptions extends InventoryHooks {
@@ -65,6 +70,8 @@ export class Inventory implements Backend {
   ready = false;
   /** The new replicas since the start. */
   added = NO_REPLICAS;
+  /** How many replicas have disappeared since the start without being deleted by this process. */
+  vanishedCount = 0;
   /** The last listing has read every part of the volume. */
   private isComplete = false;
   private readonly hooks: InventoryHooks;
@@ -103,11 +110,6 @@ export class Inventory implements Backend {
     return this.uncertain.size;
   }
 
-  /** Replicas that disappeared without being deleted by this process. */
-  get vanishedCount(): number {
-    return this.vanished.size;
-  }
-
   /** A replica was here that this process did not delete. The blob may exist elsewhere. */
   wasHere(key: Key): boolean {
     return this.table.has(key) || this.uncertain.has(key) || this.vanished.has(key);
@@ -119,11 +121,11 @@ export class Inventory implements Backend {
   }
 
   /**
-   * Whether a complete listing lacked the key, and it was not stored since. The backend may have the replica all the same, for
+   * Whether a complete listing lacked the key or it has vanished, and it was not stored since. The backend may have the replica all the same, for
    * example if somebody has copied it there. So this can be a reason to send a blob, but never one to answer 404 or to delete.
    */
   lacks(key: Key): boolean {
-    return this.isComplete && !this.wasHere(key);
+    return this.isComplete && !this.table.has(key) && !this.uncertain.has(key);
   }
 
   /** Returns the first key from this one on that may be stored. While the table may lack keys, that is any key. */
@@ -185,8 +187,10 @@ export class Inventory implements Backend {
 
   async quarantine(key: Key, generation: Generation): Promise<boolean> {
     const isMoved = await this.remove(key, () => this.inner.quarantine(key, generation));
-    if (isMoved) this.hooks.onQuarantine(key);
-    return isMoved;
+    if (!isMoved) return false;
+    this.hooks.onLoss(key, "damaged");
+    this.hooks.onQuarantine(key);
+    return true;
   }
 
   isQuarantined(key: Key): Promise<boolean> {
@@ -240,6 +244,7 @@ export class Inventory implements Backend {
         const outcome = await committing;
         isCertain = !mustWait;
         if (outcome === "stored") this.added = { count: this.added.count + 1, bytes: this.added.bytes + sizeBytes };
+        if (outcome === "replaced") this.hooks.onLoss(key, "damaged");
         return outcome;
       } finally {
         if (isCertain) this.setPresence(key, true);
@@ -285,12 +290,18 @@ export class Inventory implements Backend {
     try {
       const isThere = (await this.inner.stat(key)) !== null;
       this.setPresence(key, isThere);
-      if (!isThere && wasHere && !mayHaveDeleted && this.vanished.size < VANISHED_KEYS_MAX_COUNT)
-        this.vanished.add(key);
+      if (!isThere && wasHere && !mayHaveDeleted) this.noteVanished(key);
     } catch (_unknown) {
       this.setPresence(key, false);
       this.uncertain.add(key);
+      if (wasHere) this.hooks.onLoss(key, "unknown");
     }
+  }
+
+  private noteVanished(key: Key): void {
+    this.vanishedCount++;
+    if (this.vanished.size < VANISHED_KEYS_MAX_COUNT) this.vanished.add(key);
+    this.hooks.onLoss(key, "vanished");
   }
 
   private setPresence(key: Key, isThere: boolean): void {

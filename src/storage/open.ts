@@ -33,6 +33,8 @@ export interface OpenBackendOptions {
   readonly onNotice: (message: string) => void;
   /** Called if another process has taken over the volume: this one must end. */
   readonly onLost: (error: CaskError) => void;
+  /** Called if the record of the volume had vanished, so that replicas may be gone too. */
+  readonly onRecordMissing?: () => void;
 }
 
 export interface OpenedBackend {
@@ -41,7 +43,7 @@ export interface OpenedBackend {
   readonly s3Figures: () => S3Figures | null;
   readonly segments: Pick<
     DiskBackend,
-    "hasLost" | "noteLoss" | "compact" | "beginErasure" | "unerasedCount" | "known"
+    "hasLost" | "noteLoss" | "compact" | "beginErasure" | "unerasedCount" | "known" | "hasSuspects" | "inspect"
   > | null;
   /** Frees some space on a full disk. Returns false if no more than `keptBytes` of ballast are left. */
   readonly releaseBallast?: (keptBytes: number) => Promise<boolean>;

@@ -50,9 +50,8 @@ try {
 
 function scrubOf(place: { kept: ScrubCheckpoint | null }): Scrub {
   // Reads without timeouts, otherwise like the local peer.
-  const own: Pick<LocalPeer, "getForScrub" | "openReplica" | "has"> = {
-    // Only a rest needs these two.
-    openReplica: async () => null,
+  const own: Pick<LocalPeer, "getForScrub" | "has"> = {
+    // Only a rest needs this.
     has: async () => [],
     async getForScrub(key) {
       const blob = await backend.get(key);

@@ -82,7 +82,7 @@ describe("drain", () => {
     expect(started.printed).toEqual(["draining"]);
     expect(started.sent).toEqual(["/drain/ {} false"]);
     const done = { state: "done", vouched: 3, text: "can be shut down" };
-    const waited = setUp([draining, statusOf({ vouched: 1 }), statusOf(done)]);
+    const waited = setUp([draining, statusOf({ vouched: 1 }), statusOf(done), done]);
     await drain(waited.cask, waited.terminal, { wait: true });
     expect(waited.printed).toEqual(["can be shut down"]);
     expect(waited.notes).toEqual(["draining"]);
@@ -90,9 +90,20 @@ describe("drain", () => {
 
   test("says every ten seconds what it waits for, if that has changed", async () => {
     const polls = ["a", "a", "b", "c"].flatMap((text) => Array.from({ length: 10 }, () => statusOf({ text })));
-    const { cask, terminal, notes } = setUp([{ ...draining, text: "0 of 3" }, ...polls, statusOf({ state: "done" })]);
+    const done = { state: "done" };
+    const { cask, terminal, notes } = setUp([{ ...draining, text: "0 of 3" }, ...polls, statusOf(done), done]);
     await drain(cask, terminal, { wait: true });
     expect(notes).toEqual(["0 of 3", "a", "b", "c"]);
+  });
+
+  test("does not trust an earlier drain until the other nodes have looked at their storage", async () => {
+    const done = { state: "done", text: "can be shut down" };
+    const doubt = { state: "draining", text: "b checks its storage" };
+    const { cask, terminal, printed, notes, sent } = setUp([done, doubt, statusOf(done), done]);
+    await drain(cask, terminal, { wait: true });
+    expect(notes).toEqual([doubt.text]);
+    expect(printed).toEqual([done.text]);
+    expect(sent.at(-1)).toMatch(/^\/drain\/ \{"waited_ms":"\d+"\}/);
   });
 
   test("fails if somebody else cancels it, and can be canceled", async () => {
@@ -121,7 +132,7 @@ test("a drain is watched once a second, and reported every tenth time", async ()
     state: i < 21 ? "draining" : "done",
     text: `${i}`,
   }));
-  const { cask, terminal, notes } = setUp([first, ...later.map((drain) => ({ repair: { drain } }))]);
+  const { cask, terminal, notes } = setUp([first, ...later.map((drain) => ({ repair: { drain } })), later.at(-1)]);
   await drain(cask, terminal, { wait: true });
   expect(notes).toEqual(["0", "10", "20"]);
   expect(sleep.mock.calls).toEqual(Array(21).fill([1_000]));
@@ -154,7 +165,9 @@ test.each([
   ["objects_lost", "all nodes run, but some blobs may lack replicas\nThe cause."],
   ["few_writers", "all nodes run, but some blobs may lack replicas\nThe cause."],
 ])("with the notice %s, the wait succeeds and prints %j", async (code, expected) => {
-  const { cask, terminal, printed } = setUp([{ recovering: [], members: [], notices: [{ code, text: "The cause." }] }]);
+  const { cask, terminal, printed } = setUp([
+    { recovering: [], scrubs: [], members: [], notices: [{ code, text: "The cause." }] },
+  ]);
   expect(await waitForRecovery(cask, terminal, "10m")).toBe(true);
   expect(printed).toEqual([expected]);
 });
@@ -164,7 +177,7 @@ test.each([
   [["a", "b"], ["This cluster can't spare the machine at a or b. Without it, uploads fail."]],
 ])("the wait warns of indispensable machines only in a cluster of several (%j)", async (urls, warnings) => {
   const machines = urls.map((url) => ({ urls: [url], may_stop: false, effect: "uploads fail" }));
-  const { cask, terminal, printed } = setUp([{ recovering: [], machines }]);
+  const { cask, terminal, printed } = setUp([{ recovering: [], machines, scrubs: [] }]);
   expect(await waitForRecovery(cask, terminal, "10m")).toBe(true);
   expect(printed[0]?.split("\n")).toEqual(["all nodes run, and have their replicas", ...warnings]);
 });
@@ -193,4 +206,28 @@ test("a command fails if its result can't be written", async () => {
   await expect(drain(cask, terminal, {})).rejects.toThrow("draining");
   await expect(purge(cask, terminal)).rejects.toThrow("on 1 node");
   await expect(removeNode(cask, terminal, "b")).rejects.toThrow("on 0 nodes");
+});
+
+test.each([
+  [{ notices: [] }, "No storage was checked, because this node has an older version"],
+  [{ scrubs: [], notices: [{ code: "storage_unchecked", text: "b was not checked." }] }, "b was not checked."],
+  [{ scrubs: [], notices: [{ code: "replicas_unreadable", text: "Unreadable.", nodes: ["b"] }] }, "b: Unreadable."],
+])("a wait that succeeds says what it can't vouch for (%#)", async (status, line) => {
+  const { cask, terminal, printed } = setUp([{ recovering: [], ...status }]);
+  expect(await waitForRecovery(cask, terminal, "10m")).toBe(true);
+  expect(printed[0]?.split("\n")[1]).toContain(line);
+});
+
+test("the status says for each node when its last complete scrub began, and when the next is due", async () => {
+  const scrubs = [
+    { uuid: "a", last_pass_age_seconds: 7_200, due_seconds: 79_200 },
+    { uuid: "b", last_pass_age_seconds: null, due_seconds: -600 },
+  ];
+  const node = { uuid: "a", free_bytes: null, version: "", base_url: "" };
+  const { cask, terminal, printed } = setUp([{ node, members: [], notices: [], scrubs }]);
+  await showStatus(cask, terminal);
+  expect(printed[0]?.split("\n").slice(-2)).toEqual([
+    "scrub of a: last complete pass began: 2 h ago; next: in 22 h",
+    "scrub of b: last complete pass began: unknown; next: due for 10 min",
+  ]);
 });

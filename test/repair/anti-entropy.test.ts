@@ -7,6 +7,7 @@ import { ForegroundLoad } from "../../src/repair/foreground-load.ts";
 import type { RepairOutcome } from "../../src/repair/repair.ts";
 import { Repair } from "../../src/repair/repair.ts";
 import { RepairQueue } from "../../src/repair/repair-queue.ts";
+import { ReplicaGaps } from "../../src/repair/replica-gaps.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { WriteState } from "../../src/replica/write-state.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
@@ -51,8 +52,10 @@ async function setUp() {
   });
   const service = new AntiEntropy({
     backend,
+    segments: null,
     localPeer,
     queue,
+    gaps: new ReplicaGaps(clock),
     foreground: new ForegroundLoad(clock),
     pendingHandover: async () => null,
     isInUse: async () => false,

@@ -16,6 +16,7 @@ import {
 import { DISK_SCHEDULE, S3_SCHEDULE } from "../../src/repair/scrub-schedule.ts";
 import { LocalPeer } from "../../src/replica/local-peer.ts";
 import { Inventory } from "../../src/storage/inventory.ts";
+import { inMemory } from "../../src/storage/memory.ts";
 import { HEALTHY_WRITES } from "../support/fakes/healthy-writes.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
@@ -436,6 +437,68 @@ describe("the rest", () => {
     await pass(resting);
     for (let i = 0; i < 20; i++) expect(await resting.step(never)).toEqual({ afterMs: REST_STEP_MS });
     expect(resting.status()).toMatchObject({ passes: 2, unreadable: 10 });
+  });
+
+  test.each([SIZE_BYTES, 2_000_000])("ends if a spot check finds wrong bytes among %i", async (sizeBytes) => {
+    const { scrub, backend, inventory, quarantined } = await setUpResting(0);
+    const { key } = await storeBlob(inventory, bytesOf(sizeBytes, 1));
+    const resting = scrub();
+    await pass(resting);
+    expect(await resting.step(never)).toEqual({ afterMs: REST_STEP_MS });
+    const open = backend.get.bind(backend);
+    backend.get = async (wanted) => {
+      const blob = await open(wanted);
+      return blob && inMemory(Buffer.alloc(sizeBytes), blob.generation);
+    };
+    expect(await resting.step(never)).toBe("busy");
+    expect(quarantined).toEqual([key]);
+  });
+
+  test("ends for damage that others find on a disk, but only once for each replica", async () => {
+    const { scrub, keys } = await setUpResting();
+    const resting = scrub();
+    await resting.step(never);
+    expect(resting.noteDamage(keys[0]!)).toBe(false); // a pass is running
+    await pass(resting);
+    expect(resting.noteDamage(keys[0]!)).toBe(true);
+    await pass(resting);
+    expect(resting.noteDamage(keys[0]!)).toBe(false);
+    expect(await resting.step(never)).toEqual({ afterMs: REST_STEP_MS });
+    expect(resting.noteDamage(keys[1]!)).toBe(true);
+
+    const onS3 = scrub({ schedule: S3_SCHEDULE });
+    await onS3.step(never);
+    expect(onS3.noteDamage(keys[2]!)).toBe(false);
+  });
+
+  test("ends once for a corrupt replica that can't be quarantined, which is reported", async () => {
+    const { scrub, backend, keys, clock } = await setUpResting(3);
+    const resting = scrub();
+    await pass(resting);
+    await backend.rot(keys[0]!);
+    jest.spyOn(backend, "quarantine").mockRejectedValue(new Error("EROFS"));
+    for (let i = 0; i < 200; i++) {
+      await resting.step(never);
+      await clock.advance(REST_STEP_MS);
+    }
+    expect(resting.status()).toMatchObject({
+      passes: 2,
+      unreadable: 1,
+      lastUnreadable: expect.stringContaining("can't be moved to quarantine"),
+    });
+  });
+
+  test("tells when the last complete pass began and when the next is due, also after a restart", async () => {
+    const { restarted, clock } = await afterPass(1e7, 2 * HOUR_MS);
+    await restarted.step(never);
+    expect(restarted.status()).toMatchObject({ lastPassAgeSeconds: 2 * 3_600, dueSeconds: 22 * 3_600 });
+    await clock.advance(23 * HOUR_MS);
+    expect(restarted.status()).toMatchObject({ lastPassAgeSeconds: 25 * 3_600, dueSeconds: -3_600 });
+    await restarted.step(never);
+    await clock.advance(HOUR_MS);
+    expect(restarted.status()).toMatchObject({ lastPassAgeSeconds: 26 * 3_600, dueSeconds: -3_600 });
+    await pass(restarted);
+    expect(restarted.status()).toMatchObject({ lastPassAgeSeconds: 3_600, dueSeconds: 23 * 3_600 });
   });
 
   test("on S3 goes on during an outage", async () => {

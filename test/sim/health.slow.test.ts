@@ -1,5 +1,9 @@
+import { reasonsToKeep } from "../../src/serving/status/health/recovery.ts";
+import { measureConclusively } from "../../src/serving/status/snapshot.ts";
+import { BlobSite } from "../support/sim/costs/blob-site.ts";
 import { EVENTS } from "../support/sim/health/events.ts";
 import { runHealth } from "../support/sim/health/run-health.ts";
+import { completeOn } from "../support/sim/health/site.ts";
 
 // `npm run campaign health` runs more.
 test("what cask says about replicas and about stopping a machine is true in five seeds", async () => {
@@ -11,3 +15,24 @@ test("what cask says about replicas and about stopping a machine is true in five
   }
   expect(EVENTS.filter((event) => !happened.includes(event))).toEqual([]);
 }, 240_000);
+
+test("a drain that ended before the other nodes lost their replicas counts only once they have them again", async () => {
+  const site = new BlobSite({ seed: 1, nodes: 3, variables: { CASK_REPLICATION: 2, CASK_TRIM_GRACE: 1 } });
+  const { cluster } = site;
+  const buckets = [site.putOnS3(1), site.putOnS3(2)];
+  site.start(0, 1, 2);
+  await site.store(60, 1_000);
+  const { antiEntropy, status, clock } = site.host(0).run!;
+  await completeOn(cluster, "the request", antiEntropy.drain.begin());
+  await cluster.pass(60_000);
+  expect(antiEntropy.drain.status().state).toBe("done");
+
+  for (const bucket of buckets) bucket.deleteWhere((name) => name.includes("/blobs/"));
+  const begunMs = clock.nowMs();
+  const ask = async () => reasonsToKeep(["n0"], await measureConclusively(status, clock.nowMs() - begunMs));
+  while ((await completeOn(cluster, "the question", ask())).length > 0)
+    expect(clock.nowMs() - begunMs).toBeLessThan(120_000);
+  const heldCount = site.storedBytes(0) / 1_000;
+  expect(heldCount).toBeGreaterThan(0);
+  for (const bucket of buckets) expect(bucket.blobCount).toBeGreaterThanOrEqual(heldCount);
+}, 60_000);

@@ -104,7 +104,11 @@ test.each<[string, (files: FileSystem) => Promise<unknown>, string]>([
     (files) => removeEmptyParents(files, "/data/a/b/c", "/data"),
     `rmdir rmdir ${SYNCED}`,
   ],
-  ["the list of segments", (files) => new SegmentFolder(files, "/data").list(), `mkdir ${SYNCED} ${SYNCED} readdir`],
+  [
+    "the list of segments",
+    (files) => new SegmentFolder(files, "/data").list(),
+    `mkdir ${SYNCED} ${SYNCED} readdir stat`,
+  ],
   [
     "a restored header",
     (files) => new SegmentFolder(files, "/data").restoreHeader(stub({ salt: SegmentSalt.make(random) })),

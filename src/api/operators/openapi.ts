@@ -383,14 +383,19 @@ const operatorPaths = {
     ),
   },
   [openApiPath("drain")]: {
-    post: operation("drainNode", "Move all replicas to other nodes", textResponse, form({ ...secret, cancel: text })),
+    post: operation(
+      "drainNode",
+      "Move all replicas to other nodes",
+      textResponse,
+      form({ ...secret, cancel: text, waited_ms: text }),
+    ),
   },
   [openApiPath("retire")]: {
     post: operation(
       "retireMachine",
       "Drain or remove all nodes of a machine",
       textResponse,
-      form({ ...secret, machine: text, force: text }),
+      form({ ...secret, machine: text, force: text, waited_ms: text }),
     ),
   },
   [openApiPath("placement")]: {

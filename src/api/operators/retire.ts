@@ -4,19 +4,27 @@ import type { Retirement } from "../../protocol/status.ts";
 import { drainRefusal } from "../../repair/drain-refusal.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 import { shortfallWithout } from "../../serving/status/capacity.ts";
+import { reasonsToKeep } from "../../serving/status/health/recovery.ts";
 import { impactOf } from "../../serving/status/impact.ts";
 import { findMachine } from "../../serving/status/machines.ts";
+import { measureConclusively } from "../../serving/status/snapshot.ts";
 import { readObjectSizes } from "../../serving/status/space.ts";
 import type { Survey } from "../../serving/status/survey.ts";
+
+interface RetireRequest {
+  readonly force: boolean;
+  /** See `doubtAboutDrain`. */
+  readonly waitedMs?: number | undefined;
+}
 
 /** Takes the next step to retire a machine: removes its dead nodes, and drains the others. It is safe to repeat. */
 export async function retireMachine(
   context: OperatorContext,
   survey: Survey,
   name: string,
-  force: boolean,
+  request: RetireRequest,
 ): Promise<Retirement> {
-  const progress = await nextStep(context, survey, name, force);
+  const progress = await nextStep(context, survey, name, request);
   const warnings = [
     ...aboutMachines(progress.machine, survey),
     ...(await aboutSpace(context, progress.machine, survey)),
@@ -47,7 +55,12 @@ function aboutMachines(retired: string, { machines, nodes }: Survey): string[] {
   ];
 }
 
-async function nextStep(context: OperatorContext, survey: Survey, name: string, force: boolean): Promise<Retirement> {
+async function nextStep(
+  context: OperatorContext,
+  survey: Survey,
+  name: string,
+  { force, waitedMs }: RetireRequest,
+): Promise<Retirement> {
   const { cluster, departures, forget } = context;
   const { id: machine, nodes: uuids } = findMachine(survey.machines, name);
   const nodes = survey.nodes.filter(({ uuid }) => uuids.includes(uuid));
@@ -81,7 +94,23 @@ async function nextStep(context: OperatorContext, survey: Survey, name: string, 
     return { machine, state: "done", text: "the machine is retired, and its nodes are removed" };
   const waits = running.flatMap((uuid) => waitOf(context, survey, uuid) ?? []);
   if (waits.length > 0) return { machine, state: "draining", text: waits.join("\n") };
+  const doubt = await doubtAboutDrain(context, running, waitedMs);
+  if (doubt !== null) return { machine, state: "draining", text: doubt };
   return { machine, state: "done", text: "the machine is retired. Switch it off, and the cluster removes its nodes" };
+}
+
+/**
+ * A drain may have ended long before the operator asks, and the other nodes may have lost replicas since. Returns why the finished
+ * drains of these nodes don't count yet for somebody who asked `waitedMs` ago, or null. Callers that send no time get no doubt.
+ */
+export async function doubtAboutDrain(
+  context: OperatorContext,
+  uuids: readonly string[],
+  waitedMs: number | undefined,
+): Promise<string | null> {
+  if (waitedMs === undefined) return null;
+  const reasons = reasonsToKeep(uuids, await measureConclusively(context, waitedMs));
+  return reasons.length === 0 ? null : `all blobs were moved, but don't switch anything off yet: ${reasons.join("; ")}`;
 }
 
 /** Returns why a drain of these nodes could never end, or null. */

@@ -28,7 +28,7 @@ import { openApi } from "./openapi.ts";
 import { fields, operation } from "./operation.ts";
 import { answerOrphans } from "./orphans.ts";
 import { policyRoutes } from "./policies.ts";
-import { refusalToDrain, retireMachine } from "./retire.ts";
+import { doubtAboutDrain, refusalToDrain, retireMachine } from "./retire.ts";
 import { answerVerify } from "./verify.ts";
 import { webhookRoutes } from "./webhooks.ts";
 
@@ -152,21 +152,27 @@ async function forget(context: OperatorContext, req: Request, res: Response): Pr
 async function drain(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   // A request that was meant to cancel, or to drain another node, must not drain this one.
-  assertKnown("field", Object.keys(given), ["secret", "cancel"]);
+  assertKnown("field", Object.keys(given), ["secret", "cancel", "waited_ms"]);
   const cancel = String(given["cancel"] ?? "false");
   if (cancel !== "true" && cancel !== "false") throw new CaskError("BAD_REQUEST", "cancel: expected true or false");
-  if (cancel === "true") await context.antiEntropy.drain.cancel();
-  else
-    await context.antiEntropy.drain.begin(refusalToDrain(context, await takeSurvey(context), [context.cluster.uuid]));
-  answerForm(req, res, { text: context.antiEntropy.drain.status().text, json: context.antiEntropy.drain.status() });
+  const waitedMs = parseWaitedMs(given["waited_ms"]);
+  const { drain } = context.antiEntropy;
+  const own = [context.cluster.uuid];
+  if (cancel === "true") await drain.cancel();
+  else if (waitedMs === undefined) await drain.begin(refusalToDrain(context, await takeSurvey(context), own));
+  const isDone = drain.status().state === "done";
+  const doubt = isDone ? await doubtAboutDrain(context, own, waitedMs) : null;
+  const progress = { ...drain.status(), ...(doubt !== null && { state: "draining", text: doubt }) };
+  answerForm(req, res, { text: progress.text, json: progress });
 }
 
 /** Retires the given `machine`, and responds with the progress. `force=true` accepts a loss of data. */
 async function retire(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  const { machine, force } = await operation(context, req, res);
+  const { machine, force, waited_ms } = await operation(context, req, res);
   if (typeof machine !== "string")
     throw new CaskError("BAD_REQUEST", "machine: expected a host name, URL or machine id");
-  const progress = await retireMachine(context, await takeSurvey(context), machine, String(force) === "true");
+  const request = { force: String(force) === "true", waitedMs: parseWaitedMs(waited_ms) };
+  const progress = await retireMachine(context, await takeSurvey(context), machine, request);
   answerForm(req, res, { text: progress.text, json: progress });
 }
 

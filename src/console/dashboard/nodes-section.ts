@@ -1,7 +1,7 @@
-import { formatBytes, formatMs, formatNumber, formatSeconds } from "../../core/format.ts";
+import { formatAge, formatBytes, formatDue, formatMs, formatNumber, formatSeconds } from "../../core/format.ts";
 import { added, countIn, percentileMs, STEP_SECONDS } from "../../core/traffic.ts";
 import { type Html, html } from "../../http/html.ts";
-import type { NodeOverview, Progress } from "../../peer/overview-protocol.ts";
+import type { NodeOverview, Progress, ScrubProgress } from "../../peer/overview-protocol.ts";
 import type { ClusterSnapshot, ShownNode } from "../../serving/status/snapshot.ts";
 import type { MemberStatus } from "../../serving/status/status.ts";
 
@@ -109,10 +109,17 @@ export function workSection({ nodes }: ClusterSnapshot): Html {
 <tbody>${known.map(
     ({ name, overview: { repair, scrub } }) => html`<tr><th scope="row">${name}</th>
 <td data-label="Repair">${repair.done === repair.of ? html`<span class="good">nothing to do</span>` : progress(repair)}</td>
-<td data-label="Scrub" class="wide">${scrub.done === 0 ? "waits for the next pass" : progress(scrub)}</td></tr>`,
+<td data-label="Scrub" class="wide">${scrubbing(scrub)}</td></tr>`,
   )}</tbody>
 </table>
 </section>`;
+}
+
+function scrubbing(scrub: ScrubProgress): Html {
+  const last = `last complete pass began: ${formatAge(scrub.lastPassAgeSeconds)}`;
+  return scrub.done === 0
+    ? html`${last}; next: ${formatDue(scrub.dueSeconds)}`
+    : html`${last}; now at ${progress(scrub)}`;
 }
 
 function progress({ done, of, secondsLeft }: Progress): Html {

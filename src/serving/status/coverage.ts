@@ -2,7 +2,7 @@ import type { NodeHealth } from "../../peer/overview-protocol.ts";
 import type { NodeState } from "./impact.ts";
 
 /** A node's ages, which it measured at some moment between the two times on this node's clock. */
-export interface TimedAges extends Pick<NodeHealth, "watermarkAgeMs" | "gapAgeMs" | "oneDomainGapAgeMs"> {
+export interface TimedAges extends Pick<NodeHealth, "watermarkAgeMs" | "gapAgeMs" | "oneDomainGapAgeMs" | "audit"> {
   readonly askedMs: number;
   readonly answeredMs: number;
 }
@@ -11,7 +11,7 @@ export interface TimedAges extends Pick<NodeHealth, "watermarkAgeMs" | "gapAgeMs
 export interface Cutoff {
   /** Uploads that were acknowledged later may still lack replicas. */
   readonly atMs: number;
-  /** Whether nodes must compare their replicas even if no node knows of a gap. */
+  /** Whether nodes must audit their storage and compare their replicas, even if no node knows of a gap. */
   readonly needsComparison: boolean;
 }
 
@@ -23,9 +23,24 @@ export function coverageOf(node: TimedAges, all: readonly TimedAges[], cutoff: C
   const gapMs = Math.max(...all.map(({ answeredMs, gapAgeMs }) => answeredMs - gapAgeMs));
   const oneDomainGapMs = Math.max(...all.map(({ answeredMs, oneDomainGapAgeMs }) => answeredMs - oneDomainGapAgeMs));
   const mayHaveGaps = watermarkMs <= gapMs;
+  const missesUploads = watermarkMs <= cutoff.atMs && (mayHaveGaps || cutoff.needsComparison);
+  // A loss that is found after the cutoff may date from before it, and only a later comparison shows what it has taken.
+  const lossMs = Math.max(
+    ...all.map(({ answeredMs, audit }) => answeredMs - (audit?.lossAgeMs ?? Number.POSITIVE_INFINITY)),
+  );
+  const missesLosses = cutoff.needsComparison && watermarkMs <= lossMs;
   return {
-    isBehindCutoff: watermarkMs <= cutoff.atMs && (mayHaveGaps || cutoff.needsComparison),
+    isBehindCutoff: missesUploads || missesLosses,
     mayHaveGaps,
     mayHoldOnlyReplicas: watermarkMs <= oneDomainGapMs,
   };
+}
+
+/** What a running node lacks for a clean audit that began after the cutoff. `node` is undefined if it reports no ages. */
+export function auditStateOf(node: TimedAges | undefined, cutoff: Cutoff): NodeState["audit"] {
+  if (!cutoff.needsComparison) return undefined;
+  if (!node?.audit) return "unsupported";
+  const cleanMs = node.askedMs - (node.audit.cleanAgeMs ?? Number.POSITIVE_INFINITY);
+  if (cleanMs > cutoff.atMs) return undefined;
+  return node.audit.isPending ? "pending" : "due";
 }

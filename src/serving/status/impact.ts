@@ -41,6 +41,8 @@ export interface NodeState {
   readonly mayHaveGaps?: boolean;
   /** Some of its blobs may have no replica outside its failure domain yet. */
   readonly mayHoldOnlyReplicas?: boolean;
+  /** Set if the `Cutoff` needs an audit of its storage, and it has made none yet. `unsupported`: its version can't. */
+  readonly audit?: "due" | "pending" | "unsupported" | undefined;
   /** Some owners have no room for this node's blobs, which may thus lack replicas although it has caught up. */
   readonly waitsForSpace?: boolean | undefined;
   /** See `NodeInfo.spread`. Undefined if it is unknown. */
@@ -78,6 +80,10 @@ export interface Impact {
   readonly mayLoseData: boolean;
   /** The go-ahead: everything works, nothing is lost, and nothing is unknown. */
   readonly isHarmless: boolean;
+}
+
+export function awaitsAudit({ audit }: NodeState): boolean {
+  return audit === "due" || audit === "pending";
 }
 
 /** Answers "what still works without these nodes?". Nodes that are down are missing in any case. */

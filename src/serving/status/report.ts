@@ -47,13 +47,21 @@ export function ownReport(context: StatusContext) {
 function ownHealth(context: StatusContext, voters: string[]): NodeHealth {
   const { antiEntropy, gaps, replicator, clock } = context;
   const { untilMs, hasOverdue } = antiEntropy.progress();
+  const { cleanSinceMs, lastLossMs, isPending } = antiEntropy.audit;
   const nowMs = clock.nowMs();
+  const ageOf = (atMs: number | null) => (atMs === null ? null : nowMs - atMs);
   return {
     unready: [...unreadyConditions(context, "s3")],
     unfinished: unfinishedWork(context, voters),
-    watermarkAgeMs: untilMs === null ? null : nowMs - untilMs,
+    watermarkAgeMs: ageOf(untilMs),
     gapAgeMs: hasOverdue ? 0 : nowMs - gaps.lastMs,
     oneDomainGapAgeMs: nowMs - gaps.lastInOneDomainMs,
+    audit: {
+      cleanAgeMs: ageOf(cleanSinceMs),
+      lossAgeMs: ageOf(lastLossMs),
+      isPending,
+      obstacle: antiEntropy.auditObstacle(),
+    },
     slowPeers: replicator.status().slow_nodes ?? [],
   };
 }

@@ -10,10 +10,11 @@ import type { StatusContext } from "../context.ts";
 import { clusterSpaceOf } from "./capacity.ts";
 import type { Cutoff } from "./coverage.ts";
 import { ownNotices } from "./health/node-notices.ts";
+import { awaitsAudit } from "./impact.ts";
 import { ownReport } from "./report.ts";
 import { objectSizesOf } from "./space.ts";
 import { isFetchingMetadata, nameOf, type Status, statusJson } from "./status.ts";
-import { cutoffNow, requestComparisons, type Survey, takeSurvey } from "./survey.ts";
+import { cutoffNow, followRequest, requestAudits, requestComparisons, type Survey, takeSurvey } from "./survey.ts";
 
 const RETRY_MS = 250;
 
@@ -69,8 +70,7 @@ export function takeSnapshot(context: StatusContext): Promise<ClusterSnapshot> {
 
 /** Like `takeSnapshot`, for callers that may ask only once. For `waitedMs`, see `StatusOfAll.recovering`. */
 export function takeConclusiveSnapshot(context: StatusContext, waitedMs?: number): Promise<ClusterSnapshot> {
-  const cutoff = { atMs: context.clock.nowMs() - (waitedMs ?? 0), needsComparison: waitedMs !== undefined };
-  return blamingDrive(context, () => withTotals(context, measureConclusively(context, cutoff)));
+  return blamingDrive(context, () => withTotals(context, measureConclusively(context, waitedMs)));
 }
 
 async function withTotals(context: StatusContext, measuring: Promise<HealthFacts>): Promise<ClusterSnapshot> {
@@ -86,10 +86,11 @@ async function withTotals(context: StatusContext, measuring: Promise<HealthFacts
   };
 }
 
-/** Waits for tests of drives, because one that hangs looks healthy at first, and for the comparisons that it has requested. */
-async function measureConclusively(context: StatusContext, cutoff: Cutoff): Promise<HealthFacts> {
+/** Waits for tests of drives, because one that hangs looks healthy at first, and for the audits and comparisons that it has requested. */
+export async function measureConclusively(context: StatusContext, waitedMs?: number): Promise<HealthFacts> {
   const { clock } = context;
   const begunMs = clock.nowMs();
+  const cutoff: Cutoff = { atMs: begunMs - (waitedMs ?? 0), needsComparison: waitedMs !== undefined };
   for (;;) {
     const facts = await measureHealth(context, cutoff);
     const { reports, nodes } = facts.survey;
@@ -97,7 +98,8 @@ async function measureConclusively(context: StatusContext, cutoff: Cutoff): Prom
     const isComparing =
       nodes.every(({ isCaughtUp }) => isCaughtUp) &&
       nodes.some(({ isBehindCutoff, isUp, backlog }) => isBehindCutoff || (isUp && backlog === "unknown"));
-    const patienceMs = Math.max(isTesting ? DRIVE_TEST_WAIT_MS : 0, isComparing ? COMPARISON_WAIT_MS : 0);
+    const isChecking = isComparing || nodes.some(awaitsAudit);
+    const patienceMs = Math.max(isTesting ? DRIVE_TEST_WAIT_MS : 0, isChecking ? COMPARISON_WAIT_MS : 0);
     if (clock.nowMs() >= begunMs + patienceMs) return facts;
     await clock.sleep(RETRY_MS);
   }
@@ -107,6 +109,7 @@ async function measureConclusively(context: StatusContext, cutoff: Cutoff): Prom
 export async function measureHealth(context: StatusContext, cutoff = cutoffNow(context)): Promise<HealthFacts> {
   const survey = await takeSurvey(context, cutoff);
   requestComparisons(context, survey);
+  requestAudits(context, survey, cutoff);
   const status = statusJson(context);
   const { node, members } = status;
   const own = {
@@ -135,8 +138,8 @@ export async function measureHealth(context: StatusContext, cutoff = cutoffNow(c
 }
 
 /** Answers the survey of another node. */
-export async function answerOverview(context: StatusContext, { compare }: OverviewRequest): Promise<NodeOverview> {
-  if (compare) context.antiEntropy.compareNow();
+export async function answerOverview(context: StatusContext, request: OverviewRequest): Promise<NodeOverview> {
+  followRequest(context, request);
   await context.writes.testDrive();
   return blamingDrive(context, () => ({ ...overviewOf(statusJson(context), context.traffic), ...ownReport(context) }));
 }
@@ -145,7 +148,7 @@ export async function answerOverview(context: StatusContext, { compare }: Overvi
 export function overviewOf(status: Status, traffic: Traffic): NodeOverview {
   const { node, repair } = status;
   const { done, waiting, retries, seconds_left } = repair.repair;
-  const { visited, of, secondsLeft } = repair.scrub;
+  const { visited, of, secondsLeft, lastPassAgeSeconds, dueSeconds } = repair.scrub;
   return {
     version: node.version,
     freeBytes: node.free_bytes,
@@ -153,7 +156,7 @@ export function overviewOf(status: Status, traffic: Traffic): NodeOverview {
     storedBytes: repair.scrub.storedBytes,
     replicas: repair.inventory.keys,
     repair: { done, of: done + waiting + retries, secondsLeft: seconds_left },
-    scrub: { done: visited, of: Math.max(visited, of ?? 0), secondsLeft },
+    scrub: { done: visited, of: Math.max(visited, of ?? 0), secondsLeft, lastPassAgeSeconds, dueSeconds },
     traffic: traffic.lastHour(),
     notices: ownNotices(status),
   };

@@ -13,5 +13,10 @@ export function statusOfAll(snapshot: ClusterSnapshot): StatusOfAll {
     blobs: snapshot.blobs ?? null,
     recovering,
     machines,
+    scrubs: snapshot.nodes.map(({ uuid, overview }) => ({
+      uuid,
+      last_pass_age_seconds: overview?.scrub.lastPassAgeSeconds ?? null,
+      due_seconds: overview?.scrub.dueSeconds ?? null,
+    })),
   };
 }

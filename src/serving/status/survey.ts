@@ -2,17 +2,23 @@ import type { ViewNode } from "../../cluster/cluster-view.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError, PeerRefusal } from "../../core/errors.ts";
 import { saysThatMetadataIsMissing } from "../../peer/capabilities.ts";
-import type { NodeOverview, NodeReport } from "../../peer/overview-protocol.ts";
+import type { NodeOverview, NodeReport, OverviewRequest } from "../../peer/overview-protocol.ts";
 import type { NodeInfo } from "../../peer/protocol.ts";
 import { failureDomainOf } from "../../placement/failure-domains.ts";
 import type { StatusContext } from "../context.ts";
-import { type Cutoff, coverageOf, type TimedAges } from "./coverage.ts";
+import { auditStateOf, type Cutoff, coverageOf, type TimedAges } from "./coverage.ts";
 import type { ClusterState, NodeState } from "./impact.ts";
 import { type Machine, machinesOf } from "./machines.ts";
 import { ownReport } from "./report.ts";
 
 /** A node that takes longer to report counts as down. */
 const ASK_TIMEOUT_MS = 1_000;
+
+/**
+ * Delays in the network make an audit seem to have begun earlier than it did. One that began right at the cutoff might therefore
+ * not count, and the node would list its storage twice.
+ */
+const AUDIT_MARGIN_MS = 250;
 
 /** A node that has announced no spread this long after its start may have no room for it in its gossip metadata. */
 const SPREAD_WAIT_MS = 60_000;
@@ -65,13 +71,14 @@ export async function takeSurvey(context: StatusContext, cutoff = cutoffNow(cont
   const nodes = infos.map((info) => {
     const report = reports.get(info.uuid);
     const backlog = backlogOf(report, lagging.includes(info.uuid));
-    const assumed = { ...assumedState(context, info, learners, overviews.get(info.uuid)), backlog };
+    const ownAges = ages.get(info.uuid);
+    const audit = report || overviews.has(info.uuid) ? auditStateOf(ownAges, cutoff) : undefined;
+    const assumed = { ...assumedState(context, info, learners, overviews.get(info.uuid)), backlog, audit };
     if (!report) return assumed;
     // Gossip must have delivered the spread, because it is needed when that node is down.
     const isOmitted = !info.spread && context.clock.wallMs() > info.started_ms + SPREAD_WAIT_MS;
     const isCaughtUp =
       report.state.isCaughtUp && report.ring === own.ring && (report.spread === info.spread || isOmitted);
-    const ownAges = ages.get(info.uuid);
     const coverage = ownAges && coverageOf(ownAges, [...ages.values()], cutoff);
     return { ...assumed, ...report.state, ...coverage, isUp: true, isCaughtUp, spread: report.spread };
   });
@@ -95,15 +102,32 @@ function backlogOf(report: NodeReport | undefined, isLagging: boolean): NodeStat
 }
 
 /** Asks the nodes whose watermark is behind to compare their replicas now, so that a later survey knows more. */
-export function requestComparisons({ cluster, antiEntropy, log }: StatusContext, { nodes }: Survey): void {
+export function requestComparisons(context: StatusContext, { nodes }: Survey): void {
   // A node that has not caught up compares at short intervals anyway.
   for (const { uuid } of nodes.filter(({ isCaughtUp, isBehindCutoff }) => isCaughtUp && isBehindCutoff)) {
-    if (uuid === cluster.uuid) antiEntropy.compareNow();
-    const member = cluster.view().node(uuid)?.peer.member;
-    member?.overview(undefined, { compare: true }).catch((error: unknown) => {
-      log.debug({ err: error }, `could not ask ${uuid} to compare its replicas`);
-    });
+    sendRequest(context, uuid, { compare: true });
   }
+}
+
+/** Asks the nodes to audit their storage, unless they have done so since the cutoff. */
+export function requestAudits(context: StatusContext, { nodes }: Survey, cutoff: Cutoff): void {
+  if (context.clock.nowMs() < cutoff.atMs + AUDIT_MARGIN_MS) return;
+  for (const { uuid, audit } of nodes) if (audit === "due") sendRequest(context, uuid, { audit: true });
+}
+
+/** Starts what a survey has asked this node for. */
+export function followRequest({ antiEntropy }: StatusContext, { compare, audit }: OverviewRequest): void {
+  if (compare) antiEntropy.compareNow();
+  if (audit) antiEntropy.audit.request();
+}
+
+function sendRequest(context: StatusContext, uuid: string, request: OverviewRequest): void {
+  const { cluster, log } = context;
+  if (uuid === cluster.uuid) followRequest(context, request);
+  const member = cluster.view().node(uuid)?.peer.member;
+  member?.overview(undefined, request).catch((error: unknown) => {
+    log.debug({ err: error }, `could not ask ${uuid} to check its replicas`);
+  });
 }
 
 /** Voters do the counting for all nodes. Where they differ, the worst case holds. */

@@ -41,6 +41,9 @@ export interface DiskBackendOptions extends FileStoreOptions {
 
 const READ_ATTEMPTS_MAX_COUNT = 3;
 
+/** Far more files than a node deletes between reading a folder and using its names. */
+const REMOVED_FILES_MAX_COUNT = 10_000;
+
 /** The generation of a replica that is readable now but not after a restart, so that nobody relies on it. */
 const LOST_AT_RESTART = "lost at the next restart" as Generation;
 
@@ -56,6 +59,8 @@ export class DiskBackend implements Backend {
   private readonly hiddenLimit: HiddenLimit;
   private readonly mutex = new KeyedMutex();
   private allFilesListed = false;
+  /** The files that were last removed before `allFilesListed`. */
+  private readonly removedEarly = new Set<Key>();
   private readonly active = new InFlight<Promise<unknown>>();
   private closed = false;
 
@@ -237,6 +242,18 @@ export class DiskBackend implements Backend {
     return compacted;
   }
 
+  get hasSuspects(): boolean {
+    return this.segments.inspection.hasSuspects;
+  }
+
+  /** Does for segments what a listing does for files, see `Inspection`. `verify` must read the replica, and quarantine a bad one. */
+  inspect(verify: (key: Key) => Promise<void>): Promise<void> {
+    return this.segments.inspection.run(async (ids) => {
+      const isSuspect = (place: RecordLocation | null) => place !== null && ids.has(place.segment);
+      for await (const key of this.index.keysWhere(isSuspect, new Pacer(this.options.clock))) await verify(key);
+    });
+  }
+
   /** Makes `compact` rewrite each segment that holds deleted data now, however little. A restart forgets it. */
   beginErasure(): void {
     this.compaction.beginErasure();
@@ -342,7 +359,10 @@ export class DiskBackend implements Backend {
 
   private async open(key: Key, place: RecordLocation): Promise<StoredBlob> {
     const { bytes, generation } = await this.read(key, place);
-    const isInPlace = this.segments.isInPlace(this.segments.find(key) ?? place);
+    const now = this.segments.find(key) ?? place;
+    // The read has moved a sound replica out of a missing segment. One that is still there must be fit for quarantine.
+    if (this.segments.set.get(now.segment)?.isMissing) return inMemory(bytes, generation);
+    const isInPlace = this.segments.isInPlace(now);
     return inMemory(bytes, (await isInPlace.catch(() => false)) ? generation : LOST_AT_RESTART);
   }
 
@@ -391,8 +411,15 @@ export class DiskBackend implements Backend {
   private async removeFile(key: Key, act: () => Promise<boolean>): Promise<boolean> {
     const isRemoved = await act();
     if (isRemoved) this.index.remove(key);
+    if (isRemoved && !this.allFilesListed) this.noteRemovedEarly(key);
     this.hiddenLimit.noteFreed();
     return isRemoved;
+  }
+
+  private noteRemovedEarly(key: Key): void {
+    const [oldest] = this.removedEarly;
+    if (oldest && this.removedEarly.size >= REMOVED_FILES_MAX_COUNT) this.removedEarly.delete(oldest);
+    this.removedEarly.add(key);
   }
 
   private async isFile(key: Key): Promise<boolean> {
@@ -413,15 +440,29 @@ export class DiskBackend implements Backend {
     await this.segments.restoreHeaders();
     yield* this.fileKeys(undefined, undefined);
     this.allFilesListed = true;
+    this.removedEarly.clear();
     await this.removeUnusedFingerprints();
   }
 
   private async *fileKeys(from: Key | undefined, to: Key | undefined): AsyncGenerator<Key> {
     this.assertOpen();
     for await (const key of this.disk.keys(from, to)) {
-      this.index.noteFile(key);
+      if (!this.isNoFile(key) && !this.removedEarly.has(key)) this.index.noteFile(key);
+      else if (!(await this.noteFileIfPresent(key))) continue;
       yield key;
     }
+  }
+
+  /** This node may have deleted the file since the listing read its folder. Back in the index, it would later count as vanished. */
+  private noteFileIfPresent(key: Key): Promise<boolean> {
+    return this.change(key, async () => {
+      const isAbsent = await this.disk.stat(key).then(
+        (stat) => stat === null,
+        (_reportedByTheNextRead) => false,
+      );
+      if (!isAbsent) this.index.noteFile(key);
+      return !isAbsent;
+    });
   }
 
   private change<T>(key: Key, work: () => Promise<T>): Promise<T> {

@@ -29,3 +29,11 @@ export function isUnreadable(error: unknown): boolean {
 function rootCause(error: unknown): unknown {
   return error instanceof CaskError && error.cause !== undefined ? rootCause(error.cause) : error;
 }
+
+/** Only a start can read what is at the path now. */
+export function needsRestart(path: string): CaskError {
+  return new CaskError(
+    "STORAGE_FAILED",
+    `${path} was deleted or replaced while the node was running: restart the node`,
+  );
+}

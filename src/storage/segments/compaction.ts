@@ -94,6 +94,7 @@ export class Compaction {
 
   private async compactNext(signal: AbortSignal): Promise<Compacted> {
     const { segments } = this.options;
+    if (segments.set.all().some(({ isMissing }) => isMissing)) await this.dropMissing();
     // A file that keeps failing must not hold up the other segments. Its error is reported once they are done.
     if (segments.truncatingCount > 0) await segments.finishTruncations().catch(() => undefined);
     const volume = await this.options.volume();
@@ -114,6 +115,12 @@ export class Compaction {
     if (!segments.set.exists(segment.id)) this.unerased.delete(segment.id);
     else if (!this.postponed.has(segment.id)) this.stuck.set(segment.id, this.needed(segment));
     return { segment: segment.id, corrupt };
+  }
+
+  private async dropMissing(): Promise<void> {
+    const { segments } = this.options;
+    await segments.dropMissing();
+    for (const id of this.unerased) if (!segments.set.exists(id)) this.unerased.delete(id);
   }
 
   /**
@@ -228,7 +235,7 @@ export class Compaction {
   private async sealedLast(volume: VolumeSpace | null): Promise<SegmentFile | undefined> {
     const { segments } = this.options;
     const last = segments.set.all().at(-1);
-    if (!last || !this.isWorthwhile(last, volume)) return undefined;
+    if (!last || last.isMissing || !this.isWorthwhile(last, volume)) return undefined;
     const unusedBytes = last.endBytes - SEGMENT_HEADER_BYTES - this.needed(last);
     return unusedBytes > 0 && (await segments.sealLast(unusedBytes)) ? last : undefined;
   }
@@ -248,8 +255,9 @@ export class Compaction {
     return this.share(segment) < USED_MIN_SHARE || (isUnderPressure(volume) && hasMuchDeleted(segment));
   }
 
-  /** False if nothing has changed since an attempt that failed. */
+  /** False if the file is missing, or if nothing has changed since an attempt that failed. */
   private canProceed(segment: SegmentFile, volume: VolumeSpace | null): boolean {
+    if (segment.isMissing) return false;
     const neededBytes = this.needed(segment);
     if (this.stuck.get(segment.id) === neededBytes) return false;
     const postponed = this.postponed.get(segment.id);

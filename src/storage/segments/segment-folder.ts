@@ -30,6 +30,8 @@ export class SegmentFolder {
   private readonly root: string;
   /** The inode of an open file never changes. */
   private readonly inodes = new WeakMap<FileHandle, { readonly ino: number; readonly dev: number }>();
+  /** The folder as the start found it. */
+  private listed: { readonly ino: number; readonly dev: number } | undefined;
 
   constructor(files: FileSystem, root: string) {
     this.files = files;
@@ -52,6 +54,7 @@ export class SegmentFolder {
     await syncFolder(this.files, this.root);
     await syncFolder(this.files, this.path); // a process that was killed may have created a segment and not synced its name
     const names = await this.files.readdir(this.path);
+    this.listed = await this.files.stat(this.path);
     return { present: idsIn(names, SEGMENT_PATTERN), gone: idsIn(names, GONE_PATTERN) };
   }
 
@@ -86,6 +89,22 @@ export class SegmentFolder {
       return open.ino === named.ino && open.dev === named.dev;
     } catch (error) {
       if (isAbsent(error)) return false;
+      throw error;
+    }
+  }
+
+  /** False if the folder was deleted, replaced or unmounted since the start, or if that is unknown. */
+  async isStillOurs(): Promise<boolean> {
+    const now = await this.files.stat(this.path).catch(() => null);
+    return now !== null && now.ino === this.listed?.ino && now.dev === this.listed.dev;
+  }
+
+  /** Returns null if the file is missing. */
+  async sizeOf({ path }: SegmentFile): Promise<number | null> {
+    try {
+      return (await this.files.stat(path)).size;
+    } catch (error) {
+      if (isAbsent(error)) return null;
       throw error;
     }
   }

@@ -18,6 +18,8 @@ export class SegmentFile {
   endBytes: number;
   /** Bytes of records that are current. */
   liveBytes = 0;
+  /** The file was deleted from a folder that is still in place. The segment stays in the set until it holds no blob. */
+  isMissing = false;
   /** Deletions by target segment. They are needed as long as that segment exists. */
   readonly deletions = new Map<number, number>();
   private deletionRecordBytes = 0;

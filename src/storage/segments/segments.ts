@@ -10,6 +10,7 @@ import type { FileSystem } from "../fs/file-system.ts";
 import { isAbsent, storageFailure } from "../fs/storage-error.ts";
 import { type BlobIndex, INDEXED_SEGMENT_MAX_ID } from "./blob-index.ts";
 import { type Checkpoint, checkpointBytesFor, writeCheckpoint } from "./checkpoint.ts";
+import { Inspection } from "./inspection.ts";
 import { decodeRecord, RECORD_HEADER_BYTES, type RecordLocation, type RecordOf } from "./record-format.ts";
 import { type LoadedSegments, loadSegments, type PostponedWrite } from "./recovery.ts";
 import { type ScannedRecord, scanSegment } from "./scan.ts";
@@ -54,6 +55,7 @@ export interface SegmentsOptions {
 /** Small blobs as records in a few large files. The caller must serialise changes of one key. */
 export class Segments {
   readonly set: SegmentSet;
+  readonly inspection: Inspection;
   readonly hasLost: boolean;
   /**
    * A segment was unreadable at startup. Until a later start reads it, no checkpoint is written and no segment is deleted,
@@ -106,6 +108,13 @@ export class Segments {
       },
       loaded.active,
     );
+    this.inspection = new Inspection({
+      set,
+      folder,
+      isInPlace: (segment) => this.isFileInPlace(segment),
+      abandonLast: () => this.writer.abandonSegment(),
+      onNotice: options.onNotice,
+    });
   }
 
   static async open(options: SegmentsOptions): Promise<Segments> {
@@ -197,7 +206,7 @@ export class Segments {
     await this.readers.use(path, (handle) => scanSegment(handle, { salt, sizeBytes: endBytes, onRecord, beforeRead }));
   }
 
-  /** Reads a record without verifying it. A truncated file gives fewer bytes. `isIntact`: recovery would find the record. */
+  /** Reads a record without verifying it. A truncated or missing file gives fewer bytes. `isIntact`: recovery would find the record. */
   async read(key: Key, place: RecordLocation, read = readBytes): Promise<{ bytes: Buffer; isIntact: boolean }> {
     const { segment, offset, sizeBytes } = place;
     const file = this.set.get(segment);
@@ -205,12 +214,18 @@ export class Segments {
     const length = RECORD_HEADER_BYTES + sizeBytes;
     const record = await this.readers
       .use(file.path, (handle) => read(handle, length, offset))
-      .catch((error: unknown) => Promise.reject(storageFailure(error, `reading ${file.path}`)));
+      .catch((error: unknown) => {
+        if (isAbsent(error) && file.isMissing) return Buffer.alloc(0);
+        if (isAbsent(error) && this.set.index.isAt(key, place)) this.inspection.suspect(file);
+        throw storageFailure(error, `reading ${file.path}`);
+      });
     if (offset >= file.endBytes && !this.set.index.isAt(key, place)) {
       throw new CaskError("STORAGE_FAILED", `${key} was moved or deleted while it was read`);
     }
     const header = decodeRecord(file.salt, record, offset);
-    const isIntact = header?.kind === "blob" && header.key === key && header.sizeBytes === sizeBytes;
+    const hasHeader = header?.kind === "blob" && header.key === key && header.sizeBytes === sizeBytes;
+    if (!hasHeader || record.length < length) this.inspection.suspectOnce(file);
+    const isIntact = hasHeader && !file.isMissing;
     return { bytes: record.subarray(RECORD_HEADER_BYTES), isIntact };
   }
 
@@ -219,6 +234,12 @@ export class Segments {
     if (this.postponed.some((write) => write.segment === id && write.offset <= offset)) return false;
     const segment = this.set.get(id);
     if (!segment) return false;
+    if (await this.isFileInPlace(segment)) return true;
+    if (segment.liveBytes > 0) this.inspection.suspect(segment);
+    return false;
+  }
+
+  private async isFileInPlace(segment: SegmentFile): Promise<boolean> {
     try {
       return await this.readers.use(segment.path, (handle) => this.folder.isInPlace({ segment, handle }));
     } catch (error) {
@@ -255,6 +276,26 @@ export class Segments {
     } catch (error) {
       throw storageFailure(error, `removing ${segment.path}`);
     }
+    this.forget(segment);
+  }
+
+  /**
+   * Like `drop`, for the missing segments that hold no blob any more. The checkpoint comes first, because their deletion records
+   * are lost, and a start would find the deleted blobs again.
+   */
+  async dropMissing(): Promise<void> {
+    const sealed = this.set.all().slice(0, -1);
+    const emptied = sealed.filter(({ isMissing, liveBytes }) => isMissing && liveBytes === 0);
+    if (emptied.length === 0 || this.hasUnread) return;
+    for (const segment of emptied) this.truncating.delete(segment);
+    await this.checkpoint();
+    for (const segment of emptied) {
+      await this.folder.markGone(segment.id);
+      this.forget(segment);
+    }
+  }
+
+  private forget(segment: SegmentFile): void {
     this.set.remove(segment.id);
     this.gone.add(segment.id);
     this.truncating.delete(segment);
@@ -303,9 +344,11 @@ export class Segments {
     for (const segment of this.set.all()) {
       try {
         if (!(await this.folder.restoreHeader(segment))) continue;
+        this.inspection.suspect(segment);
         onNotice(`restored the damaged header of ${segment.path}: check the disk`);
       } catch (error) {
-        if (this.set.exists(segment.id))
+        // An inspection reports a missing segment.
+        if (this.set.exists(segment.id) && !isAbsent(error))
           onNotice(storageFailure(error, `reading the header of ${segment.path}`).message);
       }
     }

@@ -1,10 +1,10 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
-import { CaskError, systemCode } from "../../core/errors.ts";
+import { type CaskError, systemCode } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { MIB } from "../../core/limits.ts";
 import { writeAll } from "../fs/file-system.ts";
-import { storageFailure } from "../fs/storage-error.ts";
+import { needsRestart, storageFailure } from "../fs/storage-error.ts";
 import {
   encodeBlobHeader,
   encodeDeletion,
@@ -57,7 +57,8 @@ export interface SegmentWriterOptions {
 interface Waiting {
   readonly records: readonly NewRecord[];
   readonly bytes: number;
-  readonly needsNewSegment: boolean;
+  /** Instead of writing records, changes to a new segment. */
+  readonly change: (() => Promise<void>) | undefined;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
@@ -69,7 +70,7 @@ export class SegmentWriter {
   private active: ActiveSegment | undefined;
   private waiting: Waiting[] = [];
   private running: Promise<void> | undefined;
-  /** The data folder was deleted or replaced; only a restart can read what is there now. */
+  /** The segment was deleted or replaced. If that goes for the data folder, only a restart can read what is there now. */
   private misplaced: CaskError | undefined;
   /** The encoded batch. Reused, because only one is written at a time. */
   private memory = Buffer.alloc(0);
@@ -85,18 +86,26 @@ export class SegmentWriter {
    * after a restart absent or complete.
    */
   append(records: readonly NewRecord[]): Promise<void> {
-    return this.enqueue(records, false);
+    return this.enqueue(records);
   }
 
   /** Once it resolves, no record goes to the segments that existed before. If it rejects, the last one stays in use. */
   beginSegment(): Promise<void> {
-    return this.enqueue([], true);
+    return this.enqueue([], () => this.replaceSegment());
   }
 
-  private enqueue(records: readonly NewRecord[], needsNewSegment: boolean): Promise<void> {
+  /** Like `beginSegment`, even if the last segment is gone. The caller must know that the folder is still in place. */
+  abandonSegment(): Promise<void> {
+    return this.enqueue([], async () => {
+      await this.changeTo(await this.options.create());
+      this.misplaced = undefined;
+    });
+  }
+
+  private enqueue(records: readonly NewRecord[], change?: () => Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
       const bytes = records.reduce((sum, record) => sum + sizeOf(record), 0);
-      this.waiting.push({ records, bytes, needsNewSegment, resolve, reject });
+      this.waiting.push({ records, bytes, change, resolve, reject });
       this.running ??= this.run();
     });
   }
@@ -134,17 +143,17 @@ export class SegmentWriter {
     let count = 0;
     let bytes = 0;
     for (const each of this.waiting) {
-      if (count > 0 && (each.needsNewSegment || bytes + each.bytes > SEGMENT_BATCH_MAX_BYTES)) break;
+      if (count > 0 && (each.change || bytes + each.bytes > SEGMENT_BATCH_MAX_BYTES)) break;
       bytes += each.bytes;
       count++;
-      if (each.needsNewSegment) break;
+      if (each.change) break;
     }
     return this.waiting.splice(0, count);
   }
 
   private async write(batch: readonly Waiting[]): Promise<void> {
+    if (batch[0]?.change) return batch[0].change().then(batch[0].resolve);
     if (this.misplaced) throw this.misplaced;
-    if (batch[0]?.needsNewSegment) return this.replaceSegment().then(batch[0].resolve);
     const bytes = batch.reduce((sum, each) => sum + each.bytes, 0);
     const active = await this.segmentFor(bytes);
     const { segment, handle } = active;
@@ -180,8 +189,7 @@ export class SegmentWriter {
 
   private async assertInPlace(active: ActiveSegment): Promise<void> {
     if (await this.options.isInPlace(active)) return;
-    const what = `${active.segment.path} was deleted or replaced while the node was running: restart the node`;
-    this.misplaced = new CaskError("STORAGE_FAILED", what);
+    this.misplaced = needsRestart(active.segment.path);
     throw this.misplaced;
   }
 
@@ -210,6 +218,7 @@ export class SegmentWriter {
 
   /** The new segment comes first: on a full disk, deletions may still fit into the former one. */
   private async replaceSegment(): Promise<void> {
+    if (this.misplaced) throw this.misplaced;
     if (this.active) await this.assertInPlace(this.active);
     await this.changeTo(await this.options.create());
   }

@@ -16,7 +16,7 @@ async function progressOf(survey: Survey, report: object = {}, force = false) {
     forget: { forget: (uuid: string) => removed.push(uuid) },
   };
   const reports = new Map(survey.nodes.filter(({ isUp }) => isUp).map((state) => [state.uuid, { state, ...report }]));
-  const progress = await retireMachine(stub(context), stub({ ...survey, reports }), "a", force);
+  const progress = await retireMachine(stub(context), stub({ ...survey, reports }), "a", { force });
   return { ...progress, removed };
 }
 

@@ -74,10 +74,22 @@ test.each<[string, Partial<NodeOverview> | null, Partial<MemberStatus>, string]>
   expect(shown(nodesSection, overview, member)).toBe(text);
 });
 
+const RESTING = { done: 0, of: 9, secondsLeft: null, lastPassAgeSeconds: 10_800 };
+
 test.each<[Partial<NodeOverview>, string]>([
-  [{}, "b nothing to do waits for the next pass"],
-  [{ repair: { done: 1, of: 4, secondsLeft: 90 } }, "b 1 of 4, 90 s left [bar 25] waits for the next pass"],
-  [{ scrub: { done: 9, of: 9, secondsLeft: null } }, "b nothing to do 9 of 9 [bar full 100]"],
+  [{}, "b nothing to do last complete pass began: unknown; next: unknown"],
+  [
+    { repair: { done: 1, of: 4, secondsLeft: 90 }, scrub: { ...RESTING, dueSeconds: 600 } },
+    "b 1 of 4, 90 s left [bar 25] last complete pass began: 3 h ago; next: in 10 min",
+  ],
+  [
+    { scrub: { ...RESTING, dueSeconds: -600 } },
+    "b nothing to do last complete pass began: 3 h ago; next: due for 10 min",
+  ],
+  [
+    { scrub: { ...RESTING, done: 9 } },
+    "b nothing to do last complete pass began: 3 h ago; now at 9 of 9 [bar full 100]",
+  ],
 ])("shows the work of a node: %j", (overview, text) => {
   expect(shown(workSection, overview)).toBe(text);
 });

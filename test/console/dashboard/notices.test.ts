@@ -51,6 +51,7 @@ const REPAIR: Repair = {
   repair: { waiting: 0, retries: 0, sent_bytes: 0, done: 0, seconds_left: null },
   quarantined: 0,
   quarantined_since_start: 0,
+  vanished: null,
   reconcile: {
     passes: 2,
     parts: 0,
@@ -72,6 +73,8 @@ const REPAIR: Repair = {
     bytes: 100,
     lastPassSeconds: 60,
     secondsLeft: 30,
+    lastPassAgeSeconds: 90,
+    dueSeconds: -30,
     restlessBytesPerDay: null,
     lastUnreadable: null,
   },
@@ -535,4 +538,11 @@ test("a scrub that does not rest gets a notice with its bytes per day only on S3
     { level: "warn", text: expect.stringContaining("downloads about 1 TiB a day from S3") },
     healthy,
   ]);
+});
+
+test("replicas that have vanished are reported for a week", () => {
+  const noticesAfter = (days: number) =>
+    noticesOf(statusOf({ repair: { vanished: { count: 300, seconds_ago: days * 86_400 } } }));
+  expect(noticesAfter(7)).toEqual([{ level: "warn", text: expect.stringContaining("Vanished: 300 replicas") }]);
+  expect(noticesAfter(8)).toEqual([{ level: "good", text: expect.stringMatching(/^Healthy/) }]);
 });

@@ -152,7 +152,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       blobCounter: { totals: async () => null },
       lostFiles: { counts: null },
       put: { outcomes: { status: none } },
-      antiEntropy: { status: () => status.repair, progress: () => ({ untilMs: null }) },
+      antiEntropy: { status: () => status.repair, progress: () => ({ untilMs: null }), audit: {}, auditObstacle: none },
       gaps: {},
       declaredBuckets: {},
     }),

@@ -1,4 +1,4 @@
-import { coverageOf } from "../../../src/serving/status/coverage.ts";
+import { auditStateOf, coverageOf } from "../../../src/serving/status/coverage.ts";
 
 /** At the time 100, it has compared its replicas up to 50, and has seen its last gap at 10. */
 const HOLDER = { askedMs: 100, answeredMs: 100, watermarkAgeMs: 50, gapAgeMs: 90, oneDomainGapAgeMs: 90 };
@@ -18,4 +18,28 @@ test("a gap after the cutoff does not hold up a wait, but counts for stopping a 
 test("a slow response can't make a gap look older than the watermark", () => {
   const uploader = { ...HOLDER, answeredMs: 150 };
   expect(coverageOf(HOLDER, [HOLDER, uploader], NOW).isBehindCutoff).toBe(true);
+});
+
+describe("a wait that began at 40", () => {
+  const WAIT = { atMs: 40, needsComparison: true };
+  const AUDIT = { cleanAgeMs: 55, lossAgeMs: null, isPending: false, obstacle: null };
+
+  test.each([
+    [AUDIT, undefined],
+    [{ ...AUDIT, cleanAgeMs: 60 }, "due"],
+    [{ ...AUDIT, cleanAgeMs: null }, "due"],
+    [{ ...AUDIT, cleanAgeMs: 60, isPending: true }, "pending"],
+    [undefined, "unsupported"],
+  ])("needs a clean audit that began later, and a status needs none: %j", (audit, state) => {
+    expect(auditStateOf({ ...HOLDER, audit }, WAIT)).toBe(state);
+    expect(auditStateOf({ ...HOLDER, audit }, NOW)).toBeUndefined();
+  });
+
+  test.each([
+    { lossAgeMs: 51, isBehind: false },
+    { lossAgeMs: 50, isBehind: true },
+  ])("needs a comparison after the last loss on any node: %j", ({ lossAgeMs, isBehind }) => {
+    const hurt = { ...HOLDER, audit: { ...AUDIT, lossAgeMs } };
+    expect(coverageOf(HOLDER, [HOLDER, hurt], WAIT).isBehindCutoff).toBe(isBehind);
+  });
 });

@@ -278,8 +278,10 @@ export class NodeRun implements ServingNode {
     const config = configOf(this.options);
     const log = silentLogger();
     const dependencies = { config, machine: this.machine(), clock, random, log, logRing: new LogRing(), onFatal };
-    const disk = await (config.CASK_BACKEND === "s3" ? this.openBucket(config.CASK_S3_BUCKET) : this.openDisk());
     const wiring = new Wiring();
+    const disk = await (config.CASK_BACKEND === "s3"
+      ? this.openBucket(wiring, config.CASK_S3_BUCKET)
+      : this.openDisk());
     const rates = new BackgroundRates(config, clock);
     const metastore = this.openMetadataStore(wiring);
     this.clusterClock = metastore.clock;
@@ -302,7 +304,7 @@ export class NodeRun implements ServingNode {
   }
 
   /** The bucket must be a `SimBucket`. */
-  private async openBucket(bucket = ""): Promise<OpenedBackend> {
+  private async openBucket(wiring: Wiring, bucket = ""): Promise<OpenedBackend> {
     const { S3Backend } = await import("../../../src/storage/s3/s3.ts"); // the S3 library takes long to load
     const { uuid, clock, random, disk } = this.options;
     const credentials = { accessKeyId: "simulated", secretAccessKey: "simulated" };
@@ -323,6 +325,7 @@ export class NodeRun implements ServingNode {
       takeLock: disk.takeLock,
       onNotice: (message) => this.noticed(message),
       onLost: () => this.die(),
+      ...wiring.backend,
     });
     this.store = backend.store;
     return { backend, s3Figures: () => backend.figures(), segments: null };
@@ -353,6 +356,10 @@ export class NodeRun implements ServingNode {
       known,
       noteLoss: () => disk.noteLoss(),
       compact,
+      inspect: (verify: (key: Key) => Promise<void>) => disk.inspect(verify),
+      get hasSuspects() {
+        return disk.hasSuspects;
+      },
       beginErasure: () => disk.beginErasure(),
       get unerasedCount() {
         return disk.unerasedCount;

@@ -5,7 +5,13 @@ import type { HealthFacts, ShownNode } from "../snapshot.ts";
 import { clusterNotices } from "./cluster-notices.ts";
 import { type Level, type Notice, type NoticeCode, notice } from "./notice.ts";
 import { recoveryOfAll } from "./recovery.ts";
-import { aboutCapacity, aboutOutage, aboutSlowNodes, aboutSurveyedNode } from "./survey-notices.ts";
+import {
+  aboutCapacity,
+  aboutOutage,
+  aboutSlowNodes,
+  aboutSurveyedNode,
+  aboutUncheckedStorage,
+} from "./survey-notices.ts";
 
 export const SEVERITY: Readonly<Record<Level, number>> = { good: 0, warn: 1, bad: 2 };
 
@@ -23,8 +29,8 @@ const REPLICAS_IN_DOUBT: ReadonlySet<string> = new Set<NoticeCode | "unclassifie
   "unclassified",
 ]);
 
-/** These endanger nothing, so they don't replace the verdict about the replicas. */
-const HARMLESS: ReadonlySet<string> = new Set<NoticeCode>(["node_slow", "scrub_never_rests"]);
+/** These report no danger, so they don't replace the verdict about the replicas. */
+const HARMLESS: ReadonlySet<string> = new Set<NoticeCode>(["node_slow", "scrub_never_rests", "storage_unchecked"]);
 
 export interface ClusterNotice extends Notice {
   /** The nodes that the notice is about. Empty if it is about the whole cluster. */
@@ -51,7 +57,7 @@ export function assessHealth(facts: HealthFacts): Health {
   const recovering = recoveryOfAll(facts);
   const ofCluster = [...aboutOutage(facts), ...clusterNotices(status, impactOf(survey)), ...aboutCapacity(facts)];
   const findings = [...ofCluster.map(aboutCluster), ...noticesOfNodes(facts)];
-  findings.push(...aboutSlowNodes(facts).map(aboutCluster));
+  findings.push(...[...aboutSlowNodes(facts), ...aboutUncheckedStorage(facts)].map(aboutCluster));
   if (findings.every(({ code }) => HARMLESS.has(code))) findings.push(aboutCluster(allIsWell(facts, recovering)));
   const notices = findings.toSorted((a, b) => SEVERITY[b.level] - SEVERITY[a.level]);
   const machines = survey.machines.map((machine) => {

@@ -9,6 +9,7 @@ import { aboutLostBlobs, aboutLostObjects } from "./loss-notices.ts";
 import { type Notice, notice } from "./notice.ts";
 
 const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
+const VANISHED_SHOWN_SECONDS = 7 * 86_400;
 
 /** Returns the notices that only this node can report about itself. */
 export function ownNotices(status: Status): Notice[] {
@@ -190,7 +191,7 @@ function aboutUploads({ failed_uploads: failed }: Status): Notice[] {
 }
 
 function aboutReplicas({ repair }: Status): Notice[] {
-  const { reconcile, quarantined, scrub, repair: queue } = repair;
+  const { reconcile, quarantined, vanished, scrub, repair: queue } = repair;
   const notices: Notice[] = [];
   if (reconcile.missingCopies) {
     const summary = `Under-replicated: ${formatCount(reconcile.missingCopies, "replica")} missing on other nodes.`;
@@ -212,6 +213,15 @@ function aboutReplicas({ repair }: Status): Notice[] {
       'They are never served, and are kept in the folder "quarantine". ' +
       'Run "cask verify --recover" before you remove them. If there are many, or more each day, replace the disk.';
     notices.push(notice("warn", "quarantined", summary, remedy));
+  }
+  if (vanished && vanished.seconds_ago <= VANISHED_SHOWN_SECONDS) {
+    const summary =
+      `Vanished: ${formatCount(vanished.count, "replica")} that this node did not delete, ` +
+      `the last noticed ${formatSeconds(vanished.seconds_ago)} ago.`;
+    const remedy =
+      "Repair replaces what other nodes still have. " +
+      'Find out what deletes them, such as a lifecycle rule of the bucket or a cleanup job, and run "cask lost".';
+    notices.push(notice("warn", "replicas_vanished", summary, remedy));
   }
   if (scrub.unreadable > 0) {
     const summary = `Unreadable: ${formatCount(scrub.unreadable, "replica")} on this node.`;

@@ -59,6 +59,8 @@ export type NoticeCode =
   | "repair_needs_space"
   | "quarantined"
   | "replicas_unreadable"
+  | "replicas_vanished"
+  | "storage_unchecked"
   | "scrub_never_rests"
   | "worker_failing"
   | "worker_paused"

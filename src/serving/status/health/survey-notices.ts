@@ -36,6 +36,15 @@ export function aboutSlowNodes({ nodes }: HealthFacts): Notice[] {
     .map((url) => ({ ...notice("warn", "node_slow", `${url} is persistently slow.`, remedy), subject: url }));
 }
 
+/** Only for `cask wait`, which must go on working during an upgrade. */
+export function aboutUncheckedStorage({ nodes, survey }: HealthFacts): Notice[] {
+  const older = survey.nodes.flatMap(({ uuid, audit }) => (audit === "unsupported" ? uuid : []));
+  const names = nodes.flatMap(({ uuid, name }) => (older.includes(uuid) ? name : []));
+  if (names.length === 0) return [];
+  const summary = `The storage of ${names.join(", ")} was not checked, because an older version can't do that.`;
+  return [notice("warn", "storage_unchecked", summary, "Upgrade before you wipe or replace a drive.")];
+}
+
 /** The notices that a node has sent, and those that follow from its report or from its silence. */
 export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, survey }: HealthFacts): Notice[] {
   const driveError = survey.driveErrors.get(uuid);

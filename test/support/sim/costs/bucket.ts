@@ -36,6 +36,15 @@ export class SimBucket {
     return [...this.objects.keys()].filter((name) => name.includes("/blobs/")).length;
   }
 
+  holds({ bytes }: { readonly bytes: Buffer }): boolean {
+    return [...this.objects].some(([name, object]) => name.includes("/blobs/") && object.bytes.equals(bytes));
+  }
+
+  /** Deletes objects behind the back of the node. */
+  deleteWhere(isChosen: (name: string) => boolean): void {
+    for (const name of [...this.objects.keys()]) if (isChosen(name)) this.objects.delete(name);
+  }
+
   countRequests(subject: "lease" | "others"): number {
     const chosen = [...this.requests].filter(([kind]) => kind.endsWith(" lease") === (subject === "lease"));
     return chosen.reduce((sum, [, count]) => sum + count, 0);

@@ -16,6 +16,13 @@ export const EVENTS = [
   "no warning while garbage was partly collected",
   "returned with collected data",
   "collected object revived",
+  "bucket emptied",
+  "bucket partly expired",
+  "segments truncated",
+  "segments zeroed",
+  "segments deleted",
+  "wholesale damage repaired without a question",
+  "drive wiped after wholesale damage",
 ] as const;
 
 export type Event = (typeof EVENTS)[number];

@@ -20,6 +20,57 @@ export const HEALTH_MUTANTS = [
     ],
   },
   {
+    name: "wait-trusts-inventories",
+    what: "cask wait compares the inventories, and no node looks at its storage",
+    hunter: "health",
+    edits: [
+      {
+        file: "src/serving/status/coverage.ts",
+        from: "if (!cutoff.needsComparison) return undefined;",
+        to: "return undefined;",
+      },
+    ],
+  },
+  {
+    name: "wait-trusts-old-audit",
+    what: "cask wait rests on an audit from before the question",
+    hunter: "health",
+    edits: [{ file: "src/serving/status/coverage.ts", from: "cleanMs > cutoff.atMs", to: "Number.isFinite(cleanMs)" }],
+  },
+  {
+    name: "wait-compares-before-audit",
+    what: "cask wait rests on a comparison from before the audit found its losses",
+    hunter: "health",
+    edits: [{ file: "src/serving/status/coverage.ts", from: "missesUploads || missesLosses", to: "missesUploads" }],
+  },
+  {
+    name: "audit-skips-segments",
+    what: "an audit lists the files of a disk, and trusts the index of its segments",
+    hunter: "health",
+    edits: [{ file: "src/repair/anti-entropy.ts", from: "segments: this.options.segments,", to: "segments: null," }],
+  },
+  {
+    name: "spot-check-discards",
+    what: "a resting scrub reads a replica without verifying it",
+    hunter: "health",
+    edits: [
+      { file: "src/repair/spot-check.ts", from: "!body.isVerified && body.sizeBytes <= HASHED_MAX_BYTES", to: "false" },
+      { file: "src/repair/spot-check.ts", from: 'body.isVerified ? "sound" : "unverified"', to: '"sound"' },
+    ],
+  },
+  {
+    name: "damage-leaves-scrub-resting",
+    what: "a node quarantines the damaged replicas that it comes across, and rests on",
+    hunter: "health",
+    edits: [{ file: "src/repair/scrub.ts", from: "!this.options.schedule.isDisk || isInPass", to: "true" }],
+  },
+  {
+    name: "vanished-in-silence",
+    what: "replicas that something else has deleted are replaced without a notice",
+    hunter: "health",
+    edits: [{ file: "src/repair/anti-entropy.ts", from: "vanished: this.audit.status(),", to: "vanished: null," }],
+  },
+  {
     name: "late-replicas-unnoticed",
     what: "the status is healthy while the last replica of an upload is still being sent",
     hunter: "health",

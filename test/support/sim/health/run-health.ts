@@ -7,6 +7,7 @@ import { GARBAGE_KINDS, Garbage } from "./garbage.ts";
 import { type GoAhead, Judge } from "./judge.ts";
 import { reviveCollectedObject } from "./revival.ts";
 import { Site, Violation } from "./site.ts";
+import { Wholesale } from "./wholesale.ts";
 
 const ROUNDS_COUNT = 3;
 const BURST_COUNT = 4;
@@ -29,11 +30,12 @@ const FAULTS = [
 /**
  * The cluster first works without faults. Then, in each round, a fault leaves uploads short of replicas, or a machine
  * short of metadata. An operator asks cask, and stops a machine if it agrees. At the end, a rebuild revives an object that
- * all nodes have garbage-collected.
+ * all nodes have garbage-collected. A second cluster then meets `Wholesale` damage.
  */
 export async function runHealth(seed: number) {
   const site = new Site(seed);
   const rounds = new Rounds(site);
+  const wholesale = new Wholesale(seed);
   let problem: string | null = null;
   try {
     await rounds.begin();
@@ -48,11 +50,13 @@ export async function runHealth(seed: number) {
     }
     site.cluster.say("== revival");
     await rounds.revival();
+    await wholesale.run();
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     problem = error.message;
   }
-  return { problem, log: site.cluster.history, events: site.cluster.events };
+  const log = [...site.cluster.history, ...wholesale.cluster.history];
+  return { problem, log, events: new Map([...wholesale.cluster.events, ...site.cluster.events]) };
 }
 
 class Rounds {

@@ -21,6 +21,20 @@ const LAYOUTS = [
 
 export class Violation extends Error {}
 
+/** Lets the simulated time pass until the work has ended. */
+export async function completeOn<T>(cluster: SimCluster, what: string, work: Promise<T>): Promise<T> {
+  const deadlineMs = cluster.time.nowMs + REQUEST_TIMEOUT_MS;
+  let isSettled = false;
+  void Promise.allSettled([work]).then(() => {
+    isSettled = true;
+  });
+  while (!isSettled) {
+    if (cluster.time.nowMs > deadlineMs) throw new Violation(`${what} did not end`);
+    await cluster.pass(STEP_MS);
+  }
+  return work;
+}
+
 /** The machines of one seed, and the truth about their disks. */
 export class Site {
   readonly cluster: SimCluster;
@@ -95,18 +109,8 @@ export class Site {
     }
   }
 
-  /** Lets the simulated time pass until the work has ended. */
-  async complete<T>(what: string, work: Promise<T>): Promise<T> {
-    const deadlineMs = this.cluster.time.nowMs + REQUEST_TIMEOUT_MS;
-    let isSettled = false;
-    void Promise.allSettled([work]).then(() => {
-      isSettled = true;
-    });
-    while (!isSettled) {
-      if (this.cluster.time.nowMs > deadlineMs) throw new Violation(`${what} did not end`);
-      await this.cluster.pass(STEP_MS);
-    }
-    return work;
+  complete<T>(what: string, work: Promise<T>): Promise<T> {
+    return completeOn(this.cluster, what, work);
   }
 
   note(event: Event): void {
