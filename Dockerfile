@@ -8,8 +8,8 @@ COPY src src
 COPY deploy/build.sh deploy/link-node.sh deploy/bundle.mjs deploy/
 # docker build --build-arg CASK_COMMIT="$(git rev-parse --short HEAD)" … shows the commit beside the version.
 ARG CASK_COMMIT
-# COPY keeps the modes of the clone, which a strict umask closes to other users.
-RUN npm run build && chmod -R a+rX dist
+# COPY keeps the modes of the clone, which a strict umask closes to other users. Only the package needs the types.
+RUN npm run build && find dist -name '*.d.ts' -delete && chmod -R a+rX dist
 
 # Without development packages. --include replaces the list in .npmrc, which would win over --omit.
 FROM node:24-bookworm-slim AS modules
