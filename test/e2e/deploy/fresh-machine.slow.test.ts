@@ -103,9 +103,10 @@ if (reason) console.warn(`skipped the tests on a fresh machine: ${reason}`);
   nightly(test)("npm 12 installs the library from a git URL with the command of docs/client.md", async () => {
     const machine = await machineWith(NEWEST);
     const [, command = ""] = /`(npm install [^`]*git\+URL)`/.exec(readFileSync("docs/client.md", "utf8")) ?? [];
-    const install = command.replace("URL", `'file://${machine.home}/../repository'`);
-    await machine.run(`mv ../cask ../../repository && mkdir ../app && cd ../app && echo {} > package.json && ${install}
-      node -e 'require("cask/client")'`);
+    const repository = join(machine.home, "../repository");
+    await machine.run(`mv ../cask '${repository}' && mkdir "$HOME/cask" && echo {} > "$HOME/cask/package.json"`);
+    await machine.run(command.replace("URL", `file://${repository}`));
+    expect(await machine.run(`node -p 'typeof require("cask/client").Cask'`)).toBe("function\n");
   });
 
   nightly(test)("with 1 GB of memory, npm ci && npm start serves", () =>
