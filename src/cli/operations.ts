@@ -178,7 +178,10 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
   const ask = (form: Record<string, string>) => post<Drain>(cask, pathTo("drain"), form);
   const confirm = () => ask({ waited_ms: String(Math.floor(clock.nowMs() - begunMs)) });
   let progress = await ask(cancel ? { cancel: "true" } : {});
-  if (progress.state === "done") progress = await confirm();
+  if (progress.state === "done") {
+    progress = await confirm();
+    if (progress.state !== "done" && !wait) terminal.note('"cask drain --wait" waits for that');
+  }
   if (wait && !cancel) {
     let noted = "";
     for (let polls = 0; progress.state === "draining"; polls++) {

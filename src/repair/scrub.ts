@@ -1,4 +1,5 @@
 import { LRUCache } from "lru-cache";
+import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import type { RateLimit } from "../core/async/rate-limit.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
@@ -98,6 +99,8 @@ export interface ScrubOptions extends Services, SpotCheckOptions {
  */
 export class Scrub {
   private readonly options: ScrubOptions;
+  /** An audit may visit a replica at the same time as the pass, and both would count it. */
+  private readonly visits = new KeyedMutex();
   private checkpoint: ScrubCheckpoint | null = null;
   private keys: AsyncGenerator<Key> | null = null;
   private savedMs = 0;
@@ -344,7 +347,11 @@ export class Scrub {
   }
 
   /** Hashes a replica, and quarantines or reports a bad one. Rejects only if the signal is aborted. */
-  async visit(key: Key, signal: AbortSignal): Promise<void> {
+  visit(key: Key, signal: AbortSignal): Promise<void> {
+    return this.visits.run(key, () => this.visitAlone(key, signal));
+  }
+
+  private async visitAlone(key: Key, signal: AbortSignal): Promise<void> {
     const { log } = this.options;
     try {
       if (!(await this.isCorrupt(key, signal))) return;

@@ -1,4 +1,4 @@
-import { formatBytes, formatCount, formatSeconds } from "../../core/format.ts";
+import { formatAge, formatBytes, formatCount, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { Status } from "../../serving/status/status.ts";
 
@@ -48,10 +48,14 @@ function compared({ reconcile }: Repair): string {
 }
 
 function scrubbed({ scrub }: Repair): string {
-  const { passes, visited, of, secondsLeft, lastPassSeconds, nextPassSeconds } = scrub;
+  const { passes, visited, of, secondsLeft, lastPassSeconds, lastPassAgeSeconds, nextPassSeconds } = scrub;
   const share = of ? ` of ${of} (${Math.min(100, Math.floor((visited / of) * 100))} %)` : "";
   const left = secondsLeft === null ? "" : `, about ${formatSeconds(secondsLeft)} left`;
-  const before = lastPassSeconds === null ? "" : `; the last complete pass took ${formatSeconds(lastPassSeconds)}`;
+  const last = [
+    lastPassAgeSeconds !== null && `began ${formatAge(lastPassAgeSeconds)}`,
+    lastPassSeconds !== null && `took ${formatSeconds(lastPassSeconds)}`,
+  ].filter(Boolean);
+  const before = last.length === 0 ? "" : `; the last complete pass ${last.join(" and ")}`;
   if (nextPassSeconds) return `pass ${passes + 1} begins in ${formatSeconds(nextPassSeconds)}${before}`;
   return `pass ${passes + 1}: ${visited}${share}${left}${before}`;
 }

@@ -1,4 +1,4 @@
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
 import { needsRestart, storageFailure } from "../fs/storage-error.ts";
 import type { SegmentFolder } from "./segment-folder.ts";
 import type { SegmentFile, SegmentSet } from "./segment-set.ts";
@@ -48,7 +48,7 @@ export class Inspection {
    * still list records that the disk lacks.
    */
   async run(readRecords: (ids: ReadonlySet<number>) => Promise<void>): Promise<void> {
-    const { set, abandonLast } = this.options;
+    const { set } = this.options;
     const sizes = new Map<SegmentFile, number | null>();
     for (const segment of set.all()) {
       const sizeBytes = await this.look(segment);
@@ -57,9 +57,8 @@ export class Inspection {
     for (const segment of this.suspects) if (!set.exists(segment.id)) this.suspects.delete(segment);
     if (sizes.size === 0) return;
 
-    // Appending to a truncated segment would hide the loss behind a hole.
     const last = set.all().at(-1);
-    if (last && sizes.has(last)) await abandonLast();
+    if (last && sizes.has(last)) await this.abandon(last);
     await readRecords(new Set([...sizes.keys()].map(({ id }) => id)));
 
     for (const [segment, sizeBytes] of sizes) {
@@ -71,6 +70,16 @@ export class Inspection {
       }
       this.examined.set(segment, sizeBytes);
       this.suspects.delete(segment);
+    }
+  }
+
+  /** Appending to a truncated segment would hide a loss behind a hole. But a full disk must not keep its records from being read. */
+  private async abandon(last: SegmentFile): Promise<void> {
+    try {
+      await this.options.abandonLast();
+    } catch (error) {
+      if (last.isMissing) throw error;
+      this.options.onNotice(`could not begin a new segment after the damaged ${last.path}: ${messageOf(error)}`);
     }
   }
 
@@ -88,9 +97,9 @@ export class Inspection {
     // Meanwhile, the writer may have extended the segment, or compaction may have truncated it.
     const isShort = sizeBytes < Math.min(endBytesBefore, segment.endBytes);
     if (isShort && this.examined.get(segment) !== sizeBytes) this.suspects.add(segment);
-    if (this.suspects.has(segment) && segment.liveBytes > 0 && !(await isInPlace(segment)) && segment.liveBytes > 0) {
-      throw needsRestart(segment.path);
-    }
+    if (!this.suspects.has(segment) || (await isInPlace(segment))) return sizeBytes;
+    // Compaction may have removed the file just now, but only if it held no blob.
+    if (segment.liveBytes > 0) throw needsRestart(segment.path);
     return sizeBytes;
   }
 

@@ -418,7 +418,9 @@ describe("the replication section", () => {
   const text = (repair: NonNullable<Said["repair"]>) => repairSection(statusOf({ repair })).text;
 
   test("shows the progress of the scrub and the time left", () => {
-    expect(text({})).toContain("pass 2: 5 of 10 (50 %), about 30 s left; the last complete pass took 60 s");
+    expect(text({})).toContain(
+      "pass 2: 5 of 10 (50 %), about 30 s left; the last complete pass began 90 s ago and took 60 s",
+    );
   });
 
   test("explains why no over-replicated blob is trimmed", () => {

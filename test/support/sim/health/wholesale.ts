@@ -5,7 +5,7 @@ import type { SimBucket } from "../costs/bucket.ts";
 import type { NodeRun } from "../node-run.ts";
 import { isGood, type KnownBlob } from "../oracle.ts";
 import type { Host, SimCluster } from "../sim-cluster.ts";
-import { SEGMENT_HEADER_BYTES, SEGMENTS, segmentsOn } from "../sim-copies.ts";
+import { copyOn, SEGMENT_HEADER_BYTES, SEGMENTS, segmentsOn } from "../sim-copies.ts";
 import type { SimFile } from "../sim-file.ts";
 import type { Event } from "./events.ts";
 import { completeOn, Violation } from "./site.ts";
@@ -114,12 +114,17 @@ export class Wholesale {
       );
       return;
     }
+    // An audit reads the header of a segment. Zeros that spare it show only in a sample, so they must be widespread.
+    const spared = extent === "all" ? this.pick(["nothing", "its header", "all headers"]) : "nothing";
+    if (fault === "segments zeroed" && spared === "all headers") {
+      const copies = this.blobs.flatMap((blob) => copyOn(disk, blob) ?? []);
+      for (const { file, begin, sizeBytes } of copies) file.damage(begin, Buffer.alloc(sizeBytes));
+      return;
+    }
     const segments = segmentsOn(disk);
-    // A listing shows the header of a segment. Damage behind it shows only in a sample, so it must be widespread.
-    const sparedBytes = extent === "all" ? this.pick([0, SEGMENT_HEADER_BYTES]) : 0;
     for (const [name, file] of extent === "all" ? segments : [this.pick(segments)]) {
       if (fault === "segments deleted") disk.remove(`${SEGMENTS}/${name}`);
-      else if (fault === "segments zeroed") zero(file, sparedBytes);
+      else if (fault === "segments zeroed") zero(file, spared === "nothing" ? 0 : SEGMENT_HEADER_BYTES);
       else disk.rot(`${SEGMENTS}/${name}`, (bytes) => bytes.subarray(0, this.pick([0, SEGMENT_HEADER_BYTES, 2_000])));
     }
   }
