@@ -378,30 +378,34 @@ describe("on S3", () => {
     return { steps, waits, removal };
   }
 
-  test.each<[number[], string, number[], unknown]>([
-    [[], "remove unlink removeVersion", [], true],
-    [[412], "remove unlink look", [], false],
-    [[404], "remove unlink look", [], false],
-    [[403], "remove unlink look !STORAGE_FAILED", [], expect.anything()],
-    [[501], "remove onNotice sleep remove unlink removeVersion", [200], true],
-    [[500], "remove sleep remove sleep unlink look !STORAGE_FAILED", [200, 59_800], expect.anything()],
-    [
-      [503, 503, 503, 503],
-      `${"remove sleep ".repeat(4)}unlink look !STORAGE_FAILED`,
-      [200, 400, 800, 1_600],
-      expect.anything(),
-    ],
+  const NOTED = `open close ${SYNCED}`;
+  const REFUSED = `remove unlink look ${NOTED}`;
+
+  test.each<[number[], string, number[], string | undefined]>([
+    [[], "remove unlink removeVersion", [], '"e"'],
+    [[412], `${REFUSED} remove unlink removeVersion`, [], "e"],
+    [[404], `${REFUSED} remove unlink removeVersion`, [], "e"],
+    [[501, 501], `${REFUSED} ${REFUSED} remove unlink onNotice removeVersion`, [], undefined],
+    [[412, 412, 412], `${REFUSED} ${REFUSED} remove unlink look !STORAGE_FAILED`, [], undefined],
+    [[403], "remove unlink look !STORAGE_FAILED", [], '"e"'],
+    [[500], "remove sleep remove sleep unlink look !STORAGE_FAILED", [200, 59_800], '"e"'],
+    [[503, 503, 503, 503], `${"remove sleep ".repeat(4)}unlink look !STORAGE_FAILED`, [200, 400, 800, 1_600], '"e"'],
   ])(
     "a deletion with the errors %j is noted until no request can be pending",
-    async (statuses, expected, waited, result) => {
+    async (statuses, expected, waited, lastCondition) => {
       const { steps, waits, removal } = deleting();
       steps.answer("remove", ...statuses.map(answered), null);
-      expect(await steps.of(() => removal.remove(KEY, "a", STAT))).toBe(`open close ${SYNCED} ${expected}`);
+      expect(await steps.of(() => removal.remove(KEY, "a", { ...STAT, etag: '"e"' }))).toBe(`${NOTED} ${expected}`);
       expect(waits).toEqual(waited);
-      expect(steps.result).toEqual(result);
-      expect(steps.args["remove"]).toEqual(["a", statuses[0] === 501 ? undefined : "e"]);
+      expect(steps.args["remove"]).toEqual(["a", lastCondition]);
     },
   );
+
+  test("a refused deletion is not repeated once another object has the name", async () => {
+    const { steps, removal } = deleting();
+    steps.answer("remove", answered(412)).answer("look", { ...STAT, generation: "newer" });
+    expect(await steps.of(() => removal.remove(KEY, "a", STAT))).toBe(`${NOTED} remove unlink look removeVersion`);
+  });
 
   test("unanswered requests delay the next change of their key once", async () => {
     const { steps, waits, removal } = deleting();
@@ -437,13 +441,15 @@ describe("on S3", () => {
     const clock = new ManualClock();
     let bytes: Buffer = Buffer.from(JSON.stringify({ format: 1, store: "aaaaaaaa", uuid: "a", nonce: "other" }));
     let versionId = 0;
+    let putTag = "";
     const open = () => ({
-      stat: { ...STAT, modifiedMs: 7, versionId },
+      stat: { ...STAT, modifiedMs: 7, versionId, putTag, generation: `g${versionId}` },
       chunks: () => streamOf(bytes),
       ...steps.slow({ close: null }),
     });
-    const put = (_name: string, given: Buffer) => {
+    const put = (_name: string, given: Buffer, givenTag: string) => {
       bytes = given;
+      putTag = givenTag;
       versionId++;
     };
     const all = {
@@ -451,22 +457,25 @@ describe("on S3", () => {
       ...steps.instant("onNotice", "onLost"),
     };
     const connection = { serverNowMs: () => 7 + ageMs };
+    let drawnCount = 0;
+    const random = { hex: () => (drawnCount++ === 0 ? "0123abcd" : `0000${drawnCount}`) };
     return {
       steps,
       clock,
       put,
-      owner: new S3Owner(stub({ ...common, ...all, objects: all, nonces: all, connection, clock, uuid: "a" })),
+      owner: new S3Owner(stub({ ...common, ...all, objects: all, nonces: all, connection, clock, random, uuid: "a" })),
     };
   }
-  const RENEWED = "put open close removeVersion";
+  const READ = "open close";
+  const WRITTEN = `put ${READ} removeVersion`;
 
   test("a prefix is taken over after two minutes, and released once", async () => {
     await expect(leasing(100_000).owner.take()).rejects.toThrow(/lease 100 s ago.*start in 20 s/);
     const { steps, owner, clock } = leasing(120_000);
-    expect(await steps.of(() => owner.take())).toBe(`read open close write ${RENEWED} write`);
+    expect(await steps.of(() => owner.take())).toBe(`read ${READ} write ${WRITTEN} write`);
     expect(steps.args["write"]).toEqual([["0123abcd"]]);
     expect(steps.args["put"]?.[3]).toEqual({ ifMatch: "e" });
-    for (const expected of [RENEWED, ""]) expect(await steps.of(() => owner.release())).toBe(expected);
+    for (const expected of [`${READ} ${WRITTEN}`, ""]) expect(await steps.of(() => owner.release())).toBe(expected);
     expect(clock.pendingTimers).toBe(0);
     expect(await steps.of(() => owner.assertOurs())).toBe("!ROOT_IN_USE");
     expect(await steps.of(() => owner.renew())).toBe("!ROOT_IN_USE");
@@ -477,15 +486,24 @@ describe("on S3", () => {
     await clock.advance(5);
     await owner.take();
     steps.answer("put", answered(500));
-    expect(await steps.of(() => clock.advance(59_999).then(() => owner.assertOurs()))).toBe("put onNotice");
-    expect(await steps.of(() => clock.advance(1).then(() => owner.assertOurs()))).toBe(
-      "put onNotice put !STORAGE_FAILED",
-    );
-    expect(await steps.answer("put", answered(404), put).of(() => owner.assertOurs())).toBe("put put open close");
-    expect(steps.args["put"]?.[3]).toEqual({ ifAbsent: true });
-    for (const status of [409, 412])
-      expect(await steps.answer("put", answered(status)).of(() => owner.renew())).toBe("put open close");
-    expect(await steps.answer("put", answered(501)).of(() => owner.release())).toBe("put onNotice put onNotice");
+    const assertAfter = (ms: number) => steps.of(() => clock.advance(ms).then(() => owner.assertOurs()));
+    expect(await assertAfter(59_999)).toBe(`${READ} put onNotice`);
+    expect(await assertAfter(1)).toBe(`${READ} put onNotice ${READ} put !STORAGE_FAILED`);
+    steps.answer("put", put);
+    expect(await assertAfter(0)).toBe(`${READ} ${WRITTEN}`);
+    expect(await assertAfter(0)).toBe("");
+  });
+
+  test("a write of the lease counts only once a read has returned it", async () => {
+    const { steps, owner, clock, put } = leasing(120_000);
+    await owner.take();
+    expect(await steps.of(() => clock.advance(30_000))).toBe(`${READ} put`);
+    expect(await steps.of(() => clock.advance(30_000))).toBe(`${READ} removeVersion put`);
+    steps.answer("put", null);
+    expect(await steps.of(() => owner.renew())).toBe(`${READ} removeVersion put ${READ} !STORAGE_FAILED`);
+    steps.answer("put", answered(412), put);
+    expect(await steps.of(() => owner.renew())).toBe(`${READ} put ${READ} ${WRITTEN}`);
+    expect(await steps.answer("put", answered(500)).of(() => owner.release())).toBe(`${READ} put onNotice`);
     expect(steps.args["onNotice"]?.[0]).toContain("start in 120 s");
   });
 
