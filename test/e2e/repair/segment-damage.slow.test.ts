@@ -112,7 +112,9 @@ test("a node that lost a segment while it was down reports the loss, and gets it
   const keys = await Promise.all(Array.from({ length: 20 }, () => store(3_000)));
   const node = cluster.node(1);
   await node.stop();
-  await rm(join(node.root, "segments", "00000001.seg"));
+  // After the damage above, the node may have begun a new segment and compacted the first.
+  const folder = join(node.root, "segments");
+  for (const name of await readdir(folder)) if (name.endsWith(".seg")) await rm(join(folder, name));
   await node.start();
   await until("the loss is reported", async () =>
     node.output.includes("replicas were in segments that are missing or too short"),
