@@ -9,12 +9,12 @@
  * 2. It pushes the fence to every node, and then pulls from that node. Whatever the node has published before the fence
  *    arrives with that pull, and it publishes nothing afterwards.
  * 3. If the bucket is still empty, it drops the settings and records the deletion. That record goes on refusing the uploads
- *    that began earlier.
+ *    that began without knowing it.
  * 4. Either way, it removes the fence.
  *
- * A node that does not respond can't hold up the deletion, because that must work while a node is down. It gets the fence
- * from the read barrier of its next write. Only an upload that has passed that barrier already can still slip through,
- * and so can a version that a restore or an import puts at its former place.
+ * A node that does not respond can't hold up the deletion, because that must work while a node is down. An upload on that
+ * node can slip through, and so can all uploads if this node crashes before its deletion has left it. The bucket then keeps
+ * its restrictions (`store/bucket-deletions.ts`).
  */
 
 import { CaskError } from "../core/errors.ts";

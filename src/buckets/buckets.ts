@@ -22,7 +22,7 @@ import type { RecordBatch } from "../metadata/store/records.ts";
 import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
 import type { ObjectLocation } from "../peer/metadata-protocol.ts";
-import { DeletedBuckets } from "./deleted-buckets.ts";
+import { DeletedBuckets, withRestrictionsOf } from "./deleted-buckets.ts";
 import { ImplicitBuckets } from "./implicit-buckets.ts";
 import { MinioOrigin } from "./minio-origin.ts";
 import { TTL_MAX_SECONDS } from "./setting-values.ts";
@@ -71,7 +71,7 @@ export class Buckets {
     this.minioOrigin = new MinioOrigin(metastore);
     this.stored = metastore.records.cached((bucket) => {
       // Most of these records are absent, and beginning a transaction would cost more than each lookup.
-      const settings = metastore.table.inSnapshot(() => this.read(bucket));
+      const settings = metastore.table.inSnapshot(() => this.withOutlived(bucket, this.read(bucket)));
       return Object.assign(settings, ...settings.corrupt.map(({ ifCorrupt }) => ifCorrupt));
     });
   }
@@ -138,6 +138,7 @@ export class Buckets {
   exists(bucket: string): boolean {
     if (this.stored(bucket).createdMs !== null || this.implicit.has(bucket)) return true; // both are cached
     const { table } = this.metastore;
+    if (this.deleted.outlived(bucket).length > 0) return true;
     if (this.has(COMMON, bucket) || table.list(bucket, { limit: 1 }).files.length > 0) return true;
     return this.hasSettings(bucket) || table.listVersions(bucket, { limit: 1, inSteps: false }).files.length > 0;
   }
@@ -192,7 +193,7 @@ export class Buckets {
       await this.setEventRules(bucket, []);
       await this.metastore.records.atomically((batch) => {
         const settings = this.stored(bucket);
-        this.deleted.add(batch, bucket, settings.corrupt.includes(POLICY) ? null : settings, readers);
+        this.deleted.add(batch, bucket, settings, readers, !settings.corrupt.includes(POLICY));
         this.implicit.remove(batch, bucket);
         for (const kind of [...OF_EXISTING, ...MIRRORED]) batch.delete(kind, bucket);
       });
@@ -334,6 +335,30 @@ export class Buckets {
     return { ...settings, corrupt, coversLegacyObjects: saysAll || (isMirrored && this.has(TTL, bucket)) };
   }
 
+  /** Adds the restrictions of the deletions that an object in the bucket has outlived (`store/bucket-deletions.ts`). */
+  private withOutlived(bucket: string, own: StoredSettings): StoredSettings {
+    let settings: BucketSettings = own;
+    for (const deleted of this.deleted.outlived(bucket)) settings = withRestrictionsOf(bucket, settings, deleted);
+    return { ...own, ...settings };
+  }
+
+  /**
+   * Stores the restrictions of outlived deletions as ordinary settings. Nodes of older releases know only those, and so does a
+   * node that is behind and asks a peer. The caller must have every acknowledged change.
+   */
+  async takeOverOutlived(): Promise<void> {
+    for (const bucket of this.deleted.outlivedNames()) {
+      await this.mutex.run(bucket, async () => {
+        if (this.hasIntactSettings(bucket) && !this.isBeingDeleted(bucket)) await this.write(bucket, {});
+      });
+    }
+  }
+
+  private isBeingDeleted(bucket: string): boolean {
+    const { table, clock } = this.metastore;
+    return table.standingFences(bucket, clock.wallMs()).length > 0;
+  }
+
   /** The rules' record outlives them while it has a backlog, so it is the common record that makes the bucket exist. */
   private async setEventRules(bucket: string, rules: readonly EventRule[]): Promise<void> {
     const { metastore } = this;
@@ -360,9 +385,8 @@ export class Buckets {
     }
     // Serialised, because each write replaces all settings of a record.
     await this.mutex.run(bucket, () => {
-      const { table, clock } = this.metastore;
       // A setting that is written during a deletion would outlive it, and bring the bucket back without the others.
-      if (table.standingFences(bucket, clock.wallMs()).length > 0) throw fencedOff(bucket);
+      if (this.isBeingDeleted(bucket)) throw fencedOff(bucket);
       if (how.mustExist) this.assertExists(bucket);
       if (how.basedOn) this.assertNoConflict(bucket, changes, how.basedOn);
       return this.write(bucket, changes, how);
@@ -388,7 +412,11 @@ export class Buckets {
     const { records } = this.metastore;
     const { yields = false, storeWith = (fill) => records.atomically(fill) } = how;
     const common = records.get(COMMON, bucket);
-    const isChanged = ({ names }: SettingsRecord) => names.some((name) => name in changes);
+    const own = this.read(bucket);
+    const inEffect = this.withOutlived(bucket, own);
+    const takesOver = this.deleted.outlived(bucket).length > 0;
+    const isChanged = ({ names }: SettingsRecord) =>
+      names.some((name) => name in changes || !isDeepStrictEqual(inEffect[name], own[name]));
     // The new record would replace the intact copies of peers.
     if (isCorrupt(common) && isChanged(COMMON) && !("ttlSeconds" in changes && "maxBytes" in changes)) {
       throw new CaskError(
@@ -396,7 +424,7 @@ export class Buckets {
         `the settings of ${bucket} are damaged on disk: use another node, or set ttl and max_bytes in one request`,
       );
     }
-    const all = { ...this.read(bucket), ...("policy" in changes && { publicLists: undefined }), ...changes };
+    const all = { ...inEffect, ...("policy" in changes && { publicLists: undefined }), ...changes };
     const outdated = hasMirrors(common) ? [] : MIRRORED.filter((kind) => this.has(kind, bucket));
     for (const kind of outdated) await records.deleteObserved(kind, bucket);
     // In one transaction, so that a grant never applies without the restriction that comes with it.
@@ -404,8 +432,9 @@ export class Buckets {
       for (const kind of [...SEPARATE, COMMON, ...MIRRORED].filter(isChanged)) {
         const settings = Object.fromEntries(kind.names.map((name) => [name, all[name]]));
         const more = kind === COMMON && { ttlFor: all.coversLegacyObjects ? "all" : "new" };
-        batch.put(kind, bucket, { settings, ...more }, yields);
+        batch.put(kind, bucket, { settings, ...more }, yields && !takesOver);
       }
+      if (takesOver) this.deleted.markTakenOver(batch, bucket);
     });
     if ("eventRules" in changes) await this.setEventRules(bucket, changes.eventRules ?? []);
   }

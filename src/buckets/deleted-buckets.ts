@@ -2,14 +2,21 @@ import * as v from "valibot";
 import { hasCode } from "../core/errors.ts";
 import { text } from "../core/json.ts";
 import { collection, corruptRecord, isCorrupt, json } from "../metadata/collection.ts";
-import { isDeleteMarker, type ObjectVersion, type Version } from "../metadata/object-version.ts";
+import { isDeleteMarker, isInternal, type ObjectVersion, type Version } from "../metadata/object-version.ts";
 import { recordQuestion } from "../metadata/record-question.ts";
-import { DELETED_BUCKETS_ROW } from "../metadata/store/bucket-fence.ts";
+import { DELETED_BUCKETS_ROW, MARKS, markKeyOf, outlivedDeletions } from "../metadata/store/bucket-deletions.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { idAt } from "../metadata/store/order.ts";
 import type { RecordBatch } from "../metadata/store/records.ts";
-import { type AccessSettings, accessSettingsOf, strictest } from "./restrictions.ts";
-import { DEFAULTS } from "./settings.ts";
+import {
+  type AccessSettings,
+  accessSettingsOf,
+  type Protections,
+  protectionsOf,
+  strictest,
+  withProtections,
+} from "./restrictions.ts";
+import { type BucketSettings, DEFAULTS } from "./settings.ts";
 
 /** The most deleted buckets that are remembered for one name. Beyond that, the oldest two are merged. */
 const REMEMBERED_MAX_COUNT = 4;
@@ -19,6 +26,8 @@ export interface DeletedBucket {
   /** An id that is greater than the ids of all its versions, and less than those of the next bucket of this name. */
   readonly id: string;
   readonly settings: AccessSettings;
+  /** Releases before 0.10 did not record these. */
+  readonly protections?: Protections | undefined;
   /** Fingerprints of the access keys that could read its history. */
   readonly readers: readonly string[];
 }
@@ -59,6 +68,30 @@ export class DeletedBuckets {
     return record.state === "present" ? record.value.buckets.at(-1)?.id : undefined;
   }
 
+  /** Like `lastId`, but tells "" for a bucket that was never deleted from undefined for one of which nothing can be said. */
+  followed(bucket: string): string | undefined {
+    if (isInternal({ bucket }) || this.read(bucket).state === "unknown") return undefined;
+    return this.lastId(bucket) ?? "";
+  }
+
+  /** Returns the deletions that an object has outlived, unless the bucket has taken over their restrictions since. */
+  outlived(name: string): readonly DeletedBucket[] {
+    const record = this.read(name);
+    const readMark = (id: string) => this.metastore.records.get(MARKS, markKeyOf(name, id));
+    return record.state === "present" ? outlivedDeletions(record.value.buckets, readMark) : [];
+  }
+
+  /** Returns the names for which `outlived` has something. */
+  outlivedNames(): string[] {
+    const marked = [...this.metastore.records.allKeys(MARKS)].map((key) => key.slice(0, key.lastIndexOf("/")));
+    return [...new Set(marked)].filter((name) => this.outlived(name).length > 0);
+  }
+
+  /** Records that the restrictions of the `outlived` deletions are stored as the bucket's own settings. */
+  markTakenOver(batch: RecordBatch, name: string): void {
+    batch.put(MARKS, markKeyOf(name, this.lastId(name) as string), { follows: "", isTakenOver: "true" });
+  }
+
   /** A question for a peer. Its result is true if that peer knows the same last deletion as this node, and otherwise null. */
   comparison(name: string) {
     const ownId = this.lastId(name);
@@ -82,12 +115,22 @@ export class DeletedBuckets {
     if (latest && !this.ownerOf(latest)) await records.atomically((batch) => this.add(batch, name, DEFAULTS, []));
   }
 
-  /** Records the deletion of a bucket. `settings` is null if they are unknown. */
-  add(batch: RecordBatch, name: string, settings: AccessSettings | null, readers: readonly string[]): void {
+  /** Records the deletion of a bucket. Without `knowsAccess`, its access settings are substitutes for corrupt ones. */
+  add(
+    batch: RecordBatch,
+    name: string,
+    settings: BucketSettings,
+    readers: readonly string[],
+    knowsAccess = true,
+  ): void {
     const id = this.metastore.newId();
+    const protections = protectionsOf(settings);
     const all: DeletedBucket[] = isCorrupt(this.read(name))
-      ? [{ id, settings: unreadable(name), readers: [] }]
-      : [...this.named(name), { id, settings: accessSettingsOf(settings ?? unreadable(name)), readers }];
+      ? [{ id, settings: unreadable(name), protections, readers: [] }]
+      : [
+          ...this.named(name),
+          { id, settings: knowsAccess ? accessSettingsOf(settings) : unreadable(name), protections, readers },
+        ];
     const [first, second, ...rest] = all;
     const kept = first && second && all.length > REMEMBERED_MAX_COUNT ? [merged(name, first, second), ...rest] : all;
     batch.put(DELETED, name, { buckets: kept });
@@ -104,13 +147,26 @@ export class DeletedBuckets {
   }
 }
 
+/** Returns the settings of a bucket with the restrictions of a deleted one that it has outlived. */
+export function withRestrictionsOf(name: string, own: BucketSettings, deleted: DeletedBucket): BucketSettings {
+  const access = strictestOrNull(name, own, deleted.settings) ?? unreadable(name);
+  return { ...own, ...access, ...withProtections(own, deleted.protections) };
+}
+
 function merged(name: string, older: DeletedBucket, newer: DeletedBucket): DeletedBucket {
-  const readers = newer.readers.filter((reader) => older.readers.includes(reader));
+  const settings = strictestOrNull(name, newer.settings, older.settings);
+  const readers = settings ? newer.readers.filter((reader) => older.readers.includes(reader)) : [];
+  const protections = withProtections(newer.protections ?? {}, older.protections);
+  return { id: newer.id, readers, settings: settings ?? unreadable(name), protections };
+}
+
+/** Returns null if the combined policy would exceed a limit. */
+function strictestOrNull(name: string, own: AccessSettings, other: AccessSettings): AccessSettings | null {
   try {
-    return { id: newer.id, readers, settings: strictest(name, newer.settings, older.settings) };
+    return strictest(name, own, other);
   } catch (error) {
     if (!hasCode(error, "BAD_REQUEST")) throw error;
-    return { id: newer.id, readers: [], settings: unreadable(name) };
+    return null;
   }
 }
 

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import { asBucketPolicyOfMinio, isMarked } from "../iam/policy/minio.ts";
 import { denialsIn, isCovered, statementsIn } from "../iam/policy/statement-json.ts";
+import { withVersioningOf } from "../metadata/store/versions/versioning.ts";
 import { BLOCKS, type PublicAccessBlock } from "./setting-values.ts";
 import type { BucketSettings } from "./settings.ts";
 
@@ -16,6 +17,23 @@ export type AccessSettings = Pick<
 export function accessSettingsOf(settings: AccessSettings): AccessSettings {
   const { acl, policy, publicPrefixes, publicLists, publicAccessBlock, ownership } = settings;
   return { acl, policy, publicPrefixes, publicLists, publicAccessBlock, ownership };
+}
+
+/** The settings that keep a bucket's objects from being destroyed, or from being stored in the clear. */
+export type Protections = Pick<BucketSettings, "versioning" | "objectLock" | "isEncrypted" | "kmsKeyId">;
+
+export function protectionsOf(settings: Protections): Protections {
+  return withProtections(settings, {});
+}
+
+/** Returns the protections of both. Where both have one, that of `own` counts. */
+export function withProtections(own: Protections, other: Protections = {}): Protections {
+  const { isEncrypted, kmsKeyId } = own.isEncrypted ? own : other;
+  return {
+    ...withVersioningOf(own, other),
+    ...(isEncrypted && { isEncrypted }),
+    ...(isEncrypted && kmsKeyId !== undefined && { kmsKeyId }),
+  };
 }
 
 export function haveSameAccess(a: AccessSettings, b: AccessSettings): boolean {

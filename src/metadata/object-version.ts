@@ -87,6 +87,10 @@ export interface ObjectDetails extends VersionDetails, ObjectAttributes, Lock {
   readonly inherits?: Inheritance | undefined;
   /** When the ACL or the tags were last changed while the version was the current one. Only such changes are inherited. */
   readonly changedAsCurrentMs?: number | undefined;
+  /** When the version was last made private as the current one, if a later change of its ACL hides that. See `madePrivateMs`. */
+  readonly privateMs?: number | undefined;
+  /** The id of the last deletion of its bucket that the upload knew, or "" for none. See `store/bucket-deletions.ts`. */
+  readonly follows?: string | undefined;
   /** The kind of request, unless it was a PUT or a multipart upload. */
   readonly via?: "Copy" | "Post" | undefined;
   /** In the Cockatiel bucket, whose keys are used once: the id of the delete marker that the upload replaces. */
@@ -233,6 +237,18 @@ export function attributeSinceMs(version: AttributeHistory, attribute: keyof Obj
   const initialMs = version.details.inherits?.[attribute] ?? version.publication.atMs;
   return Math.max(initialMs, version.attributeTimesMs?.[attribute] ?? 0);
 }
+
+/**
+ * Returns when a client last made a version private while it was the current one, or 0. Later changes of the ACL don't
+ * take that back. Mostly the ACL's own time is the answer, so a row has `privateMs` only where that says less.
+ */
+export function madePrivateMs(details: PrivacyHistory, attributeTimesMs: AttributeTimes | undefined): number {
+  const aclMs = attributeTimesMs?.acl ?? 0;
+  const isOfCurrent = aclMs <= (details.changedAsCurrentMs ?? 0);
+  return Math.max(details.privateMs ?? 0, details.acl === "private" && isOfCurrent ? aclMs : 0);
+}
+
+type PrivacyHistory = Pick<ObjectDetails, "acl" | "changedAsCurrentMs" | "privateMs">;
 
 /** CASK_STALE_READS. */
 export type StaleReads = "auto" | "always" | "never";

@@ -37,7 +37,7 @@ export async function changeAttributes(services: Services, change: AttributeChan
   if ("tags" in change.attributes) await assertOutranLifecycle(services, stored.former, change);
 }
 
-/** Returns undefined if the version has these attributes already. */
+/** Returns undefined if the version has these attributes already, and need not store them again. */
 async function store(services: Services, { find, attributes, isById }: AttributeChange): Promise<Stored | undefined> {
   const { metastore, replicator, clock } = services;
   let stored: Stored | undefined;
@@ -49,7 +49,8 @@ async function store(services: Services, { find, attributes, isById }: Attribute
     while (clock.nowMs() < deadlineMs) {
       const former = await find();
       if (former.id === refusedId) break;
-      if (hasAttributes(former, attributes) && isCertain) return;
+      // `private` always gets a time of its own. A `public-read` that failed in a crash may yet arrive, and must not win.
+      if (attributes.acl !== "private" && hasAttributes(former, attributes) && isCertain) return;
       if (await metastore.write("setAttributes", former.id, attributes, !isById)) {
         stored = { former, isCertain };
         return;

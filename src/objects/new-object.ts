@@ -51,7 +51,7 @@ export interface NewObject extends UploadAttributes {
 /** What is known about an upload when its body is complete. */
 export interface Description
   extends Pick<ReceivedBody, "sha1" | "sizeBytes" | "digests">,
-    Pick<ObjectDetails, "modifiedMs" | "deletion" | "encryption"> {
+    Pick<ObjectDetails, "modifiedMs" | "deletion" | "encryption" | "follows"> {
   readonly id: string;
   readonly name: string;
   /** The bucket's versioning and default retention, for the footer. The row gets them when it is published. */
@@ -107,6 +107,7 @@ export function rowOf(
     uploader: object.uploader,
     via: object.via,
     inherits: object.inherits,
+    follows: description.follows,
   };
   return { id, bucket: object.bucket, name, expiresMs: object.expiresMs, sizeBytes, details: encodeDetails(details) };
 }

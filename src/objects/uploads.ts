@@ -51,6 +51,8 @@ interface Prepared {
   readonly history?: Description["history"];
   /** True if only `commit` needs the pending row: see `DeferredRows`. */
   readonly mayDeferRow?: boolean;
+  /** See `ObjectDetails.follows`. */
+  readonly follows?: string | undefined;
   /** Called when the body has arrived. If it fails, nothing is replicated. */
   readonly onReceived?: (row: NewVersion) => void | Promise<void>;
 }
@@ -109,6 +111,7 @@ export class Uploads {
     metastore.room.assertTakesObjects();
     let begun = await replicator.begin({ needs, hasBytes: true });
     const bucketDeletionId = buckets.deleted.lastId(bucket);
+    const follows = this.followed(bucket);
     // Wait for peers: default encryption may have just been enabled through another node.
     if (!keyring.isEmpty && !keySelector.isRequired(bucket)) await begun.silent;
     const upload = await this.prepare(object, body, begun);
@@ -118,7 +121,7 @@ export class Uploads {
       if (this.inheritsAcl(object)) begun = replicator.renew(begun);
       return this.checkQuotaEarly(object, received, begun);
     };
-    const { row, blob } = await this.store({ ...upload, onReceived }, body, signal);
+    const { row, blob } = await this.store({ ...upload, follows, onReceived }, body, signal);
 
     let isRefused = false;
     const admitted = async () => {
@@ -258,7 +261,7 @@ export class Uploads {
     return key ? receiveEncrypted(put, body, key, random) : put.receive(body);
   }
 
-  private describe({ id, object, history }: Prepared, received: ReceivedObject): Description {
+  private describe({ id, object, history, follows }: Prepared, received: ReceivedObject): Description {
     const { metastore, buckets, keySelector } = this.options;
     const { sha1, sentSha1 = sha1, sizeBytes, digests, encryption } = received;
     if (!encryption) keySelector.assertOptional(object.bucket);
@@ -276,20 +279,27 @@ export class Uploads {
     const settings = buckets.history(object.bucket);
     const ofBucket = { isVersioned: isVersioned(settings), retention: defaultRetention(settings, modifiedMs) };
     const deletion = name === object.name ? metastore.table.knownDeletion(object.bucket, name) : undefined; // generated keys are new
-    return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history: ofBucket, deletion };
+    return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history: ofBucket, deletion, follows };
+  }
+
+  /** Returns `ObjectDetails.follows` for an upload that begins now. A node that is still copying the metadata can't tell. */
+  followed(bucket: string): string | undefined {
+    const { replicator, buckets } = this.options;
+    return replicator.provides("completeCopy") ? buckets.deleted.followed(bucket) : undefined;
   }
 
   /** Makes an admitted upload the current version. `copies`: how many nodes have its metadata. */
   private async commit({ bucket, name, id }: OpenRow, { expected, edits }: Pick<NewObject, "expected" | "edits">) {
     const { metastore, replicator, expiry, buckets } = this.options;
     await buckets.retain({ bucket, id });
+    const editCondition = edits && this.conditionOfEdit(edits);
     if (expected !== undefined) {
-      const { copies, isNew } = await this.propose({ bucket, name, id, expected });
+      const { copies, isNew } = await this.propose({ bucket, name, id, expected: editCondition ?? expected });
       const row = metastore.table.version(id);
       return { version: row?.kind === "object" ? row : null, isNew, copies };
     }
-    const published = edits
-      ? await metastore.write("publishEdit", id, exactVersionCondition(edits))
+    const published = editCondition
+      ? await metastore.write("publishEdit", id, editCondition)
       : await metastore.write("publish", id, this.deferred.rowOf(id));
     if (published === "overtaken") throw new CaskError("PRECONDITION_FAILED", "the object was changed meanwhile");
     if (!published) throw this.refusalOf({ bucket, name, id });
@@ -297,6 +307,15 @@ export class Uploads {
     const isNew = !published.replaced || expiry.isOver(published.replaced);
     const copies = await replicator.settle();
     return { version: decodeObject(liveColumnsOf(published.row, published.changedMs)), isNew, copies };
+  }
+
+  /**
+   * An edit needs its source to be current still. Changes of the source's tags or ACL during a long copy don't matter, because
+   * the copy inherits them. A decider compares those too, so the condition has the ones that the source has by now.
+   */
+  private conditionOfEdit(source: ObjectVersion): string {
+    const row = this.options.metastore.table.version(source.id);
+    return exactVersionCondition(row?.kind === "object" ? row : source);
   }
 
   /** Explains why the store has not published an upload. */

@@ -87,6 +87,8 @@ async function stateOf({ cask, node }: Running) {
       setMs: _set,
       changedAsCurrentMs: _changed,
       inherits: _seen,
+      follows: _follows,
+      privateMs: _private,
       sum: _sum,
       uploadChecksums: _upload,
       ...kept

@@ -1,6 +1,9 @@
 // What the judge for races does not reach: a missing majority, and a node that crashes during a request.
 
+import type { ObjectVersion } from "../../src/metadata/object-version.ts";
 import { FENCE_MS, FENCES } from "../../src/metadata/store/bucket-fence.ts";
+import { changeAttributes } from "../../src/objects/attribute-changes.ts";
+import { stub } from "../support/fakes/stub.ts";
 import { bodyOf, OBJECT, type ObjectNode, openObjectNodes } from "../support/metadata/object-nodes.ts";
 
 /** Two nodes that each accept writes alone, and can't reach each other. Both have the object. */
@@ -54,6 +57,41 @@ describe("without a majority, a copy onto itself", () => {
     await expect(finish(a.put("old", { edits: source }))).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
     expect(await a.textOf(a.current())).toBe("new");
   });
+});
+
+test.each([
+  { cluster: "with a decider", quorum: 2 },
+  { cluster: "without a majority", quorum: 1 },
+])("a copy onto itself gets the tags that change while its data is stored, $cluster", async ({ quorum }) => {
+  const { a, b, network, finish, partition } = await openObjectNodes({ quorum });
+  network.version = "0.9.0";
+  await finish(a.put("old"));
+  if (quorum === 1) await partition();
+  const source = a.current() as ObjectVersion;
+  const tags = { scanned: "yes" };
+  const afterBarrier = async () => {
+    await a.metastore.write("setAttributes", source.id, { tags }, true);
+    if (quorum === 2) await a.replicator.settle();
+  };
+  const inherits = { tags: source.publication.atMs };
+  await finish(a.put("old", { type: "text/plain", edits: source, inherits, afterBarrier }));
+  expect((quorum === 2 ? b : a).current()?.details).toMatchObject({ type: "text/plain", tags });
+});
+
+test("private is stored again although it looks set, so that an older public-read can't win when it arrives", async () => {
+  const { a, b, clock, network, finish, withoutA } = await openObjectNodes();
+  await finish(a.put("secret", { acl: "private" }));
+  const { id } = a.current() as ObjectVersion;
+  // Node b has stored the change, but has told nobody.
+  await withoutA(() => b.metastore.write("setAttributes", id, { acl: "public-read" }, true));
+  await clock.advance(1_000);
+  const write = ({ store }: { store: (known: object) => Promise<void> }) => store({ silent: [] });
+  const find = async () => a.current() as ObjectVersion;
+  const services = stub({ metastore: a.metastore, replicator: { write }, keyring: { ids: [] }, clock });
+  expect((await find()).details.acl).toBe("private");
+  await changeAttributes(services as never, { find, attributes: { acl: "private" }, isById: false });
+  await network.round();
+  expect([a, b].map((node) => node.current()?.details.acl)).toEqual(["private", "private"]);
 });
 
 describe("the deletion of a bucket", () => {

@@ -8,6 +8,7 @@ import { type Capability, lacks } from "../../peer/capabilities.ts";
 import { type ConditionalChange, covers, type Vector } from "../../peer/replication-protocol.ts";
 import type { StaleReads } from "../object-version.ts";
 import { isStrictQuorum, type PullScope } from "../quorums.ts";
+import { MARKS } from "../store/bucket-deletions.ts";
 import type { ClockView } from "../store/cluster-clock.ts";
 import type { Listing } from "../store/lists.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
@@ -69,9 +70,15 @@ export interface Preparation {
   readonly hasBytes?: boolean;
 }
 
+/** The keys of all marks that this node knows. */
+interface Marks {
+  readonly keys: readonly string[];
+}
+
 /** A write whose read barrier has been started. */
 export interface Begun extends Preparation {
   readonly begunMs: number;
+  readonly marks: Marks;
   readonly silent: Promise<readonly string[]>;
   /** True until `silent` has a result. */
   readonly isRunning: boolean;
@@ -115,11 +122,14 @@ export class Replicator {
   private readonly delegation: Delegation;
   private readonly settling: Settling;
   private readonly reads: Reads;
+  private readonly marks: () => Marks;
   private started: Promise<unknown> | undefined;
 
   constructor(options: ReplicatorOptions) {
     this.options = options;
     this.staleReads = options.staleReads;
+    const { records } = options.metastore;
+    this.marks = records.cached(() => ({ keys: [...records.allKeys(MARKS)] }));
     this.members = new Members(options);
     this.settled = new Settled(options.metastore, this.members);
 
@@ -172,9 +182,22 @@ export class Replicator {
   }
 
   /** Runs a query once the local metadata has every acknowledged change. Rejects with DONT_KNOW. */
-  read<T>(query: Query<T>, options: ReadOptions<T> = {}): Promise<T> {
+  async read<T>(query: Query<T>, options: ReadOptions<T> = {}): Promise<T> {
     this.rounds.noteUse();
-    return this.reads.read(query, options);
+    const marks = this.marks();
+    const result = await this.reads.read(query, options);
+    this.assertNoNewMark(marks);
+    return result;
+  }
+
+  /**
+   * A request is authorized before its read barrier. Writers of a policy wait for the other nodes, so that is enough. But the
+   * restrictions of a deleted bucket return without any writer, in the same pull that brings the object which they protect
+   * (`store/bucket-deletions.ts`). A request that was waiting for that pull must begin again.
+   */
+  private assertNoNewMark(before: Marks): void {
+    if (this.marks().keys.every((key) => before.keys.includes(key))) return;
+    throw new CaskError("DONT_KNOW", "a deleted bucket has just got its restrictions back: try again");
   }
 
   /**
@@ -225,11 +248,12 @@ export class Replicator {
     const { exchange, rounds, freshness } = this;
     const { metastore } = this.options;
     rounds.noteUse();
+    const marks = this.marks();
     await this.awaitSettings();
     const knowsTime = () => metastore.clock.newMs() !== null;
     if (!knowsTime() && !this.members.isQuorumLow) await exchange.fetchUntil(knowsTime, freshness.patienceMs);
     if (metastore.clock.disagreeingMs()) await this.compareClocks();
-    return this.startBarrier({ needs, hasBytes });
+    return this.startBarrier({ needs, hasBytes, marks });
   }
 
   /**
@@ -247,8 +271,15 @@ export class Replicator {
     return begun.isRunning ? begun : this.startBarrier(begun);
   }
 
-  private startBarrier({ needs, hasBytes = false }: Preparation): Begun {
-    const begun = { needs, hasBytes, begunMs: this.options.clock.nowMs(), silent: this.ask(needs), isRunning: true };
+  private startBarrier({ needs, hasBytes = false, marks }: Preparation & Pick<Begun, "marks">): Begun {
+    const begun = {
+      needs,
+      hasBytes,
+      marks,
+      begunMs: this.options.clock.nowMs(),
+      silent: this.ask(needs),
+      isRunning: true,
+    };
     const noteEnd = () => {
       begun.isRunning = false;
     };
@@ -265,6 +296,7 @@ export class Replicator {
       await exchange.incoming.afterLongAnswers(() => freshness.pull("all"));
       silent = await this.ask(needs);
     }
+    this.assertNoNewMark(begun.marks);
     if (needs === "decider") return { silent };
     // An upload needs no fresh probe: replicating its data has just reached enough nodes.
     await settling.assertReachable(quorum ?? "quorum", !hasBytes && members.leastQuorum >= members.count);
@@ -416,6 +448,15 @@ export class Replicator {
   /** The longest CASK_FILES_KEEP that a peer has reported. */
   get othersKeepMs(): number {
     return this.members.othersKeepMs;
+  }
+
+  /**
+   * Whether this node may have an old copy of the metadata, and too few peers answer to serve without that copy. The peer that
+   * raised the doubt has not answered, and the others count unless they have failed.
+   */
+  get isStuckInDoubt(): boolean {
+    const mayAnswer = (link: Link) => link.answer !== undefined && link.failure === undefined && !link.isSilent;
+    return this.exchange.isInDoubt && this.freshness.lacking("quorum", mayAnswer).length > 0;
   }
 
   /** Whether gossip says that more than half of the nodes run. */

@@ -1,7 +1,7 @@
 /** Applies a peer's answer to a pull: its rows and its version vectors. `backlog/` does so in steps for a long one. */
 
 import type { ChangesEnd, VersionRecord } from "../../peer/replication-protocol.ts";
-import { keepLatest } from "./changes.ts";
+import { keepLatest, markIfOutlived } from "./changes.ts";
 import { markIncomplete } from "./local-state.ts";
 import { merge } from "./merge.ts";
 import { raise, valueIn } from "./registers.ts";
@@ -9,8 +9,14 @@ import { requireRoom } from "./row-space.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { dropBareMarks, joinVector, marksIn, retire, seenOf } from "./version-vectors.ts";
 
-/** Applies a short answer that is not a full copy, if the disk has `roomBytes` to spare. Returns how many versions changed. */
-export function apply(db: SqliteFile, versions: readonly VersionRecord[], end: ChangesEnd, roomBytes = 0): number {
+export interface Applied {
+  readonly changedCount: number;
+  /** Whether a record was stored that the answer does not have. */
+  readonly hasStoredMark: boolean;
+}
+
+/** Applies a short answer that is not a full copy, if the disk has `roomBytes` to spare. */
+export function apply(db: SqliteFile, versions: readonly VersionRecord[], end: ChangesEnd, roomBytes = 0): Applied {
   if (roomBytes > 0) requireRoom(db, roomBytes);
   const changed = mergeAll(db, versions);
   adoptVectors(db, end);
@@ -18,7 +24,8 @@ export function apply(db: SqliteFile, versions: readonly VersionRecord[], end: C
   const published = changed.filter(({ state }) => state !== "open");
   const byKey = new Map(published.map((version) => [`${version.bucket}/${version.name}`, version]));
   for (const { bucket, name } of byKey.values()) keepLatest(db, bucket, name);
-  return changed.length;
+  const marked = [...byKey.values()].filter((location) => markIfOutlived(db, location));
+  return { changedCount: changed.length, hasStoredMark: marked.length > 0 };
 }
 
 /** Returns the versions that have changed the table. The caller must choose the current versions of their objects. */

@@ -4,15 +4,13 @@
  * fence or not at all.
  */
 
-import * as v from "valibot";
 import { CaskError } from "../../core/errors.ts";
-import { text } from "../../core/json.ts";
-import { collection, json } from "../collection.ts";
+import { collection } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import { deletionsOf, hasMissedDeletion } from "./bucket-deletions.ts";
 import { DIFFERENCE_MAX_MS } from "./cluster-clock.ts";
 import { after } from "./lists.ts";
 import { timeOfId } from "./order.ts";
-import { readRecord } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { LIVE, type NewVersion } from "./stored-row.ts";
 
@@ -21,9 +19,6 @@ export const FENCES = collection("bucket-fences/", {});
 
 /** A fence that a crashed node has left behind stops counting after this time. */
 export const FENCE_MS = 30_000;
-
-export const DELETED_BUCKETS_ROW = "deleted-buckets/";
-const DELETIONS = collection(DELETED_BUCKETS_ROW, { buckets: json<{ id: string }[]>(v.array(v.object({ id: text }))) });
 
 const FENCE_ROWS = `SELECT id, name, changed_ms FROM versions INDEXED BY live
   WHERE state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name >= ? AND name < ?`;
@@ -41,12 +36,16 @@ export function standingFences(db: SqliteFile, bucket: string, nowMs: number): s
     .map((row) => row.name.slice(FENCES.prefix.length));
 }
 
-/** Whether the bucket of an unpublished version is being deleted, or was deleted after its upload began. */
-export function isFencedOff(db: SqliteFile, { bucket, id }: Pick<NewVersion, "bucket" | "id">, nowMs = db.nowMs) {
+/**
+ * Whether the bucket of an unpublished version is being deleted, or was deleted after its upload began. The id alone does
+ * not show that: an upload may begin after the deleting node has chosen the deletion's id, and before it hears of it.
+ */
+export function isFencedOff(db: SqliteFile, upload: Pick<NewVersion, "bucket" | "id" | "details">, nowMs = db.nowMs) {
+  const { bucket, id } = upload;
   if (bucket === SYSTEM_BUCKET) return false;
   if (standingFences(db, bucket, nowMs).length > 0) return true;
-  const deletions = readRecord(db, DELETIONS, bucket);
-  return deletions.state === "present" && deletions.value.buckets.some((deleted) => id < deleted.id);
+  const deletions = deletionsOf(db, bucket);
+  return deletions.some((deleted) => id < deleted.id) || hasMissedDeletion(deletions, upload);
 }
 
 export function fencedOff(bucket: string): CaskError {

@@ -1,6 +1,7 @@
 /** Metadata writes that originate on this node. `merge.ts` applies those of peers. */
 
 import { hash } from "node:crypto";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { partsOf } from "../internal-objects.ts";
 import {
   exactVersionCondition,
@@ -9,6 +10,7 @@ import {
   type Order,
   SYSTEM_BUCKET,
 } from "../object-version.ts";
+import { dueMark } from "./bucket-deletions.ts";
 import { isFencedOff } from "./bucket-fence.ts";
 import { isIntact } from "./checksum.ts";
 import {
@@ -186,6 +188,13 @@ export function putRecord(db: SqliteFile, rows: NewVersion | NewVersion[], corru
     begin(db, row);
     publish(db, row.id);
   }
+}
+
+/** Stores a mark if this object, or this record of a deletion, shows that a bucket has outlived it. Returns whether it did. */
+export function markIfOutlived(db: SqliteFile, location: ObjectLocation): boolean {
+  const mark = dueMark(db, location);
+  if (mark) putRecord(db, mark);
+  return mark !== undefined;
 }
 
 /** SQLite deletes a row only if it can compute and find all its index entries, so the indexes are rebuilt. */

@@ -13,8 +13,9 @@ import {
   SYSTEM_BUCKET,
   type Version,
 } from "../object-version.ts";
+import { deletionsOf, hasMissedDeletion } from "./bucket-deletions.ts";
 import { isFencedOff } from "./bucket-fence.ts";
-import { lastPublishedMs, publishable, publishOrdered } from "./changes.ts";
+import { lastPublishedMs, markIfOutlived, publishable, publishOrdered } from "./changes.ts";
 import { decodeDetails, decodeVersion, encodeDetails, liveColumnsOf, markerOf } from "./codec.ts";
 import { publishedDetails, readingsToStore } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
@@ -103,6 +104,16 @@ export function proposesRowsIn(db: SqliteFile, bucket: string): boolean {
   return [...rows, ...changed].some((row) => row.bucket === bucket);
 }
 
+/** Whether the open proposal has records, or objects that have missed a deletion of their bucket and so need a mark. */
+export function mayChoosingChangeRecords(db: SqliteFile): boolean {
+  const { rows = [], amended: changed = [] } = proposalIn(db) ?? {};
+  return [...rows, ...changed].some((row) => row.bucket === SYSTEM_BUCKET || needsMark(db, row));
+}
+
+function needsMark(db: SqliteFile, row: NewVersion): boolean {
+  return hasMissedDeletion(deletionsOf(db, row.bucket), row);
+}
+
 /** Returns the number of the open proposal, or null. */
 export function openSlot(db: SqliteFile): number | null {
   const proposal = proposalIn(db);
@@ -187,6 +198,8 @@ function mustWait(condition: Condition, earlier: readonly Condition[]): boolean 
 function carryOut(db: SqliteFile, { rows, amended: changed = [] }: Pick<Proposal, "rows" | "amended">): void {
   for (const row of rows) publishOrdered(db, row);
   for (const row of changed) amend(db, row);
+  // The deletion may have arrived since the row was proposed.
+  for (const row of rows) if (needsMark(db, row)) markIfOutlived(db, row);
 }
 
 /** Orders the new row right after the examined one, so that it supersedes no write that this node has not seen. */

@@ -6,7 +6,15 @@
  * and the row would replace the intact copies on other nodes.
  */
 
-import type { Ending, Lock, ObjectAttributes, ObjectDetails, ObjectPart, Order } from "../object-version.ts";
+import {
+  type Ending,
+  type Lock,
+  madePrivateMs,
+  type ObjectAttributes,
+  type ObjectDetails,
+  type ObjectPart,
+  type Order,
+} from "../object-version.ts";
 import { columnsOf, withChecksum } from "./checksum.ts";
 import { decodeDetails, decodeHistory, encodeDetails, encodeOrder, type RowHistory } from "./codec.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
@@ -54,13 +62,21 @@ export function readingsToStore({ timesMs }: SqliteFile, atMs: number): readonly
   return timesMs.length === 1 && timesMs[0] === atMs ? undefined : timesMs;
 }
 
-/** Sets stored fields. The mutable ones move to the end, so that the text does not depend on the order of changes. */
+/**
+ * Sets stored fields. The mutable ones move to the end, so that the text does not depend on the order of changes. No change
+ * lowers `madePrivateMs`.
+ */
 export function updatedDetails(row: CheckedColumns, changes: Partial<StoredDetails>): string {
   const { sum: _former, ...former } = JSON.parse(row.details);
-  const { acl, tags, retention, legalHold, setMs, usedMs, changedAsCurrentMs, ...details } = { ...former, ...changes };
+  const { acl, tags, retention, legalHold, setMs, usedMs, changedAsCurrentMs, privateMs, ...details } = {
+    ...former,
+    ...changes,
+  };
   const times = setMs && Object.fromEntries(MUTABLE_ATTRIBUTES.map((attribute) => [attribute, setMs[attribute]]));
+  const latestPrivateMs = Math.max(privateMs ?? 0, madePrivateMs(former, former.setMs));
+  const isHidden = latestPrivateMs > madePrivateMs({ acl, changedAsCurrentMs }, setMs);
   const mutable = { changedAsCurrentMs, acl, tags, retention, legalHold, setMs: times, usedMs };
-  return withChecksum(row, JSON.stringify({ ...details, ...mutable }));
+  return withChecksum(row, JSON.stringify({ ...details, ...(isHidden && { privateMs: latestPrivateMs }), ...mutable }));
 }
 
 /**
@@ -90,7 +106,7 @@ export function withAttributes(
 export function withAttributesFrom(
   row: CheckedColumns,
   sourceOf: (attribute: MutableAttribute) => RowHistory,
-  latest: Pick<StoredDetails, "usedMs" | "changedAsCurrentMs">,
+  latest: Pick<StoredDetails, "usedMs" | "changedAsCurrentMs" | "privateMs">,
 ): string {
   const values = MUTABLE_ATTRIBUTES.map((attribute) => [attribute, sourceOf(attribute).details[attribute]]);
   const times = MUTABLE_ATTRIBUTES.map((attribute) => [attribute, sourceOf(attribute).attributeTimesMs?.[attribute]]);

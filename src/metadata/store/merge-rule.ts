@@ -5,7 +5,7 @@
  */
 
 import type { VersionRecord, VersionState } from "../../peer/replication-protocol.ts";
-import { isProtected, type Publication } from "../object-version.ts";
+import { isProtected, madePrivateMs, type Publication } from "../object-version.ts";
 import { isIntact, isPlausible } from "./checksum.ts";
 import { decodeHistory, kindOfSize, type RowHistory } from "./codec.ts";
 import { MUTABLE_ATTRIBUTES, type MutableAttribute, withAttributesFrom } from "./details-updates.ts";
@@ -123,6 +123,7 @@ export function mergedDetails(row: CheckedColumns, theirDetails: string): string
   return withAttributesFrom(row, (attribute) => lastWriterOf(attribute, own, theirs), {
     usedMs: laterOf(own.downloadedMs, theirs.downloadedMs),
     changedAsCurrentMs: laterOf(own.details.changedAsCurrentMs, theirs.details.changedAsCurrentMs),
+    privateMs: madePrivateMs(theirs.details, theirs.attributeTimesMs),
   });
 }
 
@@ -140,10 +141,14 @@ export function withLaterAttributes(winner: CheckedColumns, loserDetails: string
   const isLater = (attribute: MutableAttribute) =>
     (attribute === "acl" || attribute === "tags") &&
     (lost.attributeTimesMs?.[attribute] ?? 0) > (own.attributeTimesMs?.[attribute] ?? 0);
-  if (own.details.nonce !== lost.details.nonce || !MUTABLE_ATTRIBUTES.some(isLater)) return null;
+  const privateMs = madePrivateMs(lost.details, lost.attributeTimesMs);
+  const lacksAnything =
+    MUTABLE_ATTRIBUTES.some(isLater) || privateMs > madePrivateMs(own.details, own.attributeTimesMs);
+  if (own.details.nonce !== lost.details.nonce || !lacksAnything) return null;
   return withAttributesFrom(winner, (attribute) => (isLater(attribute) ? lost : own), {
     usedMs: own.downloadedMs,
     changedAsCurrentMs: laterOf(own.details.changedAsCurrentMs, lost.details.changedAsCurrentMs),
+    privateMs,
   });
 }
 

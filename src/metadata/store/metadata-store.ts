@@ -305,7 +305,7 @@ export class MetadataStore {
     const { changesRecords } = WRITES[name];
     if (changesRecords === "system") return firstArgument === SYSTEM_BUCKET;
     if (changesRecords === "conditions") return (firstArgument as Condition[]).some(({ recordIds }) => recordIds);
-    if (changesRecords === "proposal") return this.table.proposesRowsIn(SYSTEM_BUCKET);
+    if (changesRecords === "proposal") return this.table.mayChoosingChangeRecords();
     return changesRecords === "always";
   }
 
@@ -432,11 +432,12 @@ export class MetadataStore {
     if (versions.length === 0 && this.knows(end)) return;
     if (versions.some(({ bucket, name }) => bucket !== SYSTEM_BUCKET || !name.startsWith(REGISTERS)))
       this.changeCount++;
-    await this.write("apply", versions, end, this.room.neededBytesFor(versions)).catch((error: unknown) => {
+    const applying = this.write("apply", versions, end, this.room.neededBytesFor(versions));
+    const { hasStoredMark } = await applying.catch((error: unknown) => {
       if (hasCode(error, "NO_SPACE")) this.room.noteFull(writtenBytesOf(versions));
       throw error;
     });
-    if (versions.some(isSetting)) this.recordChanges++;
+    if (hasStoredMark || versions.some(isSetting)) this.recordChanges++;
     this.notifyWatchers();
   }
 

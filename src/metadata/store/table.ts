@@ -41,7 +41,7 @@ const QUERIES = {
   ...pick(outgoing, "answer", "changes"),
   ...pick(rowRepair, "page", "isDamaged"),
   ...pick(localState, "isComplete", "tokens", "recall"),
-  ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf", "proposesRowsIn"),
+  ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf", "proposesRowsIn", "mayChoosingChangeRecords"),
   ...pick(pages, "eventPage", "countEvents", "lastEvent", "joinCursors", "changedBuckets"),
   ...pick(queues, "eventSources", "eventRules", "queuesOf", "isSpent", "isFinished", "areRulesSpent"),
   ...pick(versions, "listVersions", "listDeleted", "listReplaced", "nullVersion", "countVersions"),

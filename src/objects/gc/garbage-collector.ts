@@ -153,6 +153,7 @@ export class GarbageCollector {
   private async endExpired(nowMs: number, isCurrent: boolean): Promise<number> {
     const { metastore, replicator, buckets } = this.options;
     await buckets.retainAll();
+    await buckets.takeOverOutlived();
     const hasRule = (upload: MetadataRow) =>
       isMultipartUpload(upload) && endOfUpload(buckets.history(upload.bucket).lifecycle?.rules ?? [], upload) !== null;
     const ended = metastore.table.ended(nowMs, isCurrent ? nowMs - ABANDONED_AFTER_MS : 0, BATCH_COUNT, hasRule);

@@ -323,6 +323,7 @@ export class MultipartUploads {
     { silent }: Known,
   ): Promise<boolean> {
     const { metastore, objects, random } = this.options;
+    const follows = objects.uploads.followed(upload.bucket);
     // Clients send their SSE-C key with this request only if it has checksums.
     const { key } = hasCustomerKey(upload) && !customerKey ? {} : this.encrypting(upload, { customerKey, isEncrypted });
     const known = new Map<number, ObjectVersion>();
@@ -355,6 +356,7 @@ export class MultipartUploads {
       ...(attributes.encryption ? encryptedContent(content, rows, key, random) : content),
       modifiedMs: restored?.modifiedMs ?? objects.uploads.modifiedMs(bucket),
       deletion: metastore.table.knownDeletion(bucket, name),
+      follows,
       ...objects.uploads.aclOf({ acl: attributes.acl, bucket, name, expected }, { silent }),
     };
     return metastore.write("finish", id, { sizeBytes, details: encodeDetails(details), expiresMs: null });

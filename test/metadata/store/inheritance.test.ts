@@ -43,7 +43,7 @@ function openCluster(isVersioned: boolean) {
     return table.setAttributes(id ?? current(table).id, attributes, id === undefined);
   };
   const send = (from: MetadataTable, to: MetadataTable) =>
-    to.apply([...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} }));
+    to.apply([...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} })).changedCount;
   const converge = () => {
     for (let round = 0; round < 10; round++) {
       const counts = tables.flatMap((from) => tables.map((to) => (from === to ? 0 : send(from, to))));
@@ -85,11 +85,22 @@ describe.each([false, true])("with versioning %s", (isVersioned) => {
     expect(acls()).toEqual(ALL_PRIVATE);
   });
 
-  test("an overwrite does not keep an ACL that an overlapping PutObjectAcl has lifted", () => {
+  test("a public-read that arrives late does not publish an overwrite that has not seen it", () => {
     const { a, b, overwrite, set, converge, acls } = openCluster(isVersioned);
     set(a, { acl: "private" });
     converge();
     set(b, { acl: "public-read" });
+    overwrite(a);
+    converge();
+    expect(acls()).toEqual(ALL_PRIVATE);
+  });
+
+  test("an overwrite does not inherit a private that was lifted before it", () => {
+    const { a, b, overwrite, set, converge, acls } = openCluster(isVersioned);
+    set(a, { acl: "private" });
+    converge();
+    set(b, { acl: "public-read" });
+    converge();
     overwrite(a);
     converge();
     expect(acls()).toEqual(NONE_PRIVATE);
@@ -176,6 +187,28 @@ describe("an earlier version", () => {
     converge();
     expect(acls()).toEqual(ALL_PRIVATE);
   });
+
+  test.each(["private", "public-read"] as const)(
+    "that is made %s by its id does not hide an overlapping private from its heirs, in any order of the messages",
+    (acl) => {
+      for (let seed = 1; seed <= 15; seed++) {
+        const { a, b, tables, first, overwrite, set, send, converge, acls } = openCluster(true);
+        const random = new SeededRandom(seed);
+        const any = () => tables[Math.floor(random.next() * tables.length)] as MetadataTable;
+        set(b, { acl: "private" });
+        const second = overwrite(a);
+        overwrite(a);
+        for (const id of [first, second]) set(a, { acl }, id);
+        for (let step = 0; step < 4; step++) send(any(), any());
+        converge();
+        expect({ seed, acls: acls() }).toEqual({ seed, acls: ALL_PRIVATE });
+        for (const id of [first, second]) {
+          expect(new Set(tables.map((table) => JSON.stringify(table.version(id)?.details))).size).toBe(1);
+          expect(a.version(id)).toMatchObject({ details: { acl } });
+        }
+      }
+    },
+  );
 
   test("that is deleted by its id leaves its heir private", () => {
     const { a, rowOf, publish, overwrite, set, destroy, converge, acls } = openCluster(true);

@@ -7,6 +7,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { importedId } from "../../../src/metadata/foreign-ids.ts";
 import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
+import { DELETED_BUCKETS_ROW } from "../../../src/metadata/store/bucket-deletions.ts";
 import { markerOf } from "../../../src/metadata/store/codec.ts";
 import { purgedEvents } from "../../../src/metadata/store/events/purged-events.ts";
 import { allowRewrites } from "../../../src/metadata/store/key-uses.ts";
@@ -157,6 +158,8 @@ function runReplication(): void {
   const first = { bucket: "", name: "" };
   table.page(first, 9, first);
   for (const version of table.page(first, 99).versions) table.isDamaged(version);
+  const deletion = { metadata: { buckets: JSON.stringify([{ id: "0" }]) } };
+  written.put(`${DELETED_BUCKETS_ROW}docs`, SYSTEM_BUCKET, deletion);
   const peer = new WrittenTable().table;
   for (const { versions, end } of table.answer({}, 0)) {
     if (end) peer.apply(versions, end);

@@ -26,7 +26,7 @@ const removable = (table: MetadataTable) => table.beginRemoval(table.nowMs, 1_00
 const collect = (table: MetadataTable) => table.endRemoval(removable(table));
 
 function send(from: MetadataTable, to: MetadataTable): number {
-  return to.apply([...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} }));
+  return to.apply([...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} })).changedCount;
 }
 
 function cluster() {

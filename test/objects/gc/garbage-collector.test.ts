@@ -372,6 +372,7 @@ describe("a step of the removal", () => {
         buckets: {
           listInSteps: async () => ["docs"],
           retainAll: async () => undefined,
+          takeOverOutlived: async () => undefined,
           ownKeepMs: () => new Map(),
           rule: () => ({ ttlSeconds: 2, coversLegacyObjects: true }),
           settings: () => ({ maxBytes: 9 }),

@@ -108,6 +108,8 @@ export class FilledCluster {
       "setMs",
       "changedAsCurrentMs",
       "inherits",
+      "follows",
+      "privateMs",
       "sum",
       "uploadChecksums",
     ]);

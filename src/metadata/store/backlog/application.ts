@@ -14,7 +14,7 @@ import type { ChangesEnd, Vector, VersionRecord } from "../../../peer/replicatio
 import { ALL_PARTS, ALL_SIDECARS, FORMER_CONTENTS, NEW_CONTENTS } from "../../internal-objects.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { adoptVectors, mergeAll } from "../apply-answer.ts";
-import { keepLatest } from "../changes.ts";
+import { keepLatest, markIfOutlived } from "../changes.ts";
 import { mergePurgedEvents } from "../events/purged-events.ts";
 import { DELETED_BLOBS, noteDeletedBlobs } from "../gc.ts";
 import { countObjects } from "../lists.ts";
@@ -151,7 +151,11 @@ function tidy(db: SqliteFile, group: Group, limit: number): boolean {
   if (purgedIds.length > 0) return true;
 
   const keys = takeFrom(db, group.changedKeys, limit);
-  for (const key of keys) keepLatest(db, ...db.checked((): [bucket: string, name: string] => JSON.parse(key)));
+  for (const key of keys) {
+    const [bucket, name] = db.checked((): [bucket: string, name: string] => JSON.parse(key));
+    keepLatest(db, bucket, name);
+    markIfOutlived(db, { bucket, name });
+  }
   return keys.length > 0;
 }
 

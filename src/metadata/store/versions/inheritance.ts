@@ -1,5 +1,5 @@
 /**
- * Passes changes of the ACL and the tags on to the versions that inherit them.
+ * Passes the ACL `private` and changes of the tags on to the versions that inherit them.
  *
  * Two kinds of upload take an attribute from the version that they replace. An upload to a public place without an ACL
  * stays private if that version is private, and a copy of an object onto itself keeps its tags. The upload reads the
@@ -15,16 +15,20 @@
  * - Without an overlap, a live heir gets nothing, because it has seen everything. Deleting or purging an earlier version
  *   therefore never changes an heir.
  * - A later change of the heir's own attribute wins, as the last writer always does.
+ *
+ * No other ACL is passed on. A `public-read` may arrive long after its request has failed, from a node that had crashed, and
+ * would then publish content that its client never saw. For the same reason, no later change of the earlier version takes
+ * its `private` back. So an upload that overlaps the publication of a private object may stay private.
  */
 
-import { attributeSinceMs, type ObjectAttributes } from "../../object-version.ts";
+import { attributeSinceMs, madePrivateMs, type ObjectAttributes } from "../../object-version.ts";
 import { isIntact } from "../checksum.ts";
 import { decodeHistory, isObjectSize, type RowHistory } from "../codec.ts";
 import { updatedDetails } from "../details-updates.ts";
 import { lastRows } from "../lists.ts";
 import { update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE, type NewVersion, type RankedRow } from "../stored-row.ts";
+import type { NewVersion, RankedRow, StoredDetails } from "../stored-row.ts";
 import { CURRENT, ENDED, neighborsOf, OLD, PAST_RANK } from "./key-rows.ts";
 
 type Attribute = keyof ObjectAttributes;
@@ -35,7 +39,7 @@ const ATTRIBUTES: readonly Attribute[] = ["acl", "tags"];
 const PASSED_OVER_MAX_COUNT = 32;
 
 /** Matches the details of every row that inherits or has anything to pass on, so that all others need no query. */
-const MAY_BE_CONCERNED = /"inherits":|"changedAsCurrentMs":|"acl":"private"/;
+const MAY_BE_CONCERNED = /"inherits":|"changedAsCurrentMs":|"privateMs":|"acl":"private"/;
 
 /**
  * The value of `Inheritance.acl` for an upload that looks at its object now. Ended versions count, because it has seen them.
@@ -45,6 +49,7 @@ export function lastAclChangeMs(db: SqliteFile, bucket: string, name: string): n
   const versions = db.checked(() => lastRows(db, bucket, name).map((row) => decodeHistory(row)));
   const timesMs = versions.flatMap((version) => [
     attributeSinceMs({ ...version, attributeTimesMs: undefined }, "acl"),
+    changedAsCurrentMs(version, "acl") ?? 0,
     inheritableChangeMs(version, "acl"),
   ]);
   return Math.max(0, ...timesMs);
@@ -74,25 +79,32 @@ function passOn(db: SqliteFile, predecessor: RankedRow, heir: RankedRow): Ranked
   const source = decodeHistory(predecessor);
   let { details } = heir;
   for (const attribute of ATTRIBUTES) {
-    const own = decodeHistory({ id: heir.id, details });
-    const seenMs = own.details.inherits?.[attribute];
-    const changeMs = inheritableChangeMs(source, attribute);
-    if (seenMs === undefined || changeMs <= Math.max(seenMs, own.attributeTimesMs?.[attribute] ?? 0)) continue;
-    // With suspended versioning, the predecessor can become current again long after its heir has ended. A change that is
-    // made then must not publish the heir, which a rollback can bring back.
-    if (attribute === "acl" && heir.state === GONE && source.details.acl !== "private") continue;
-    details = updatedDetails(
-      { ...heir, details },
-      {
-        [attribute]: attribute === "acl" ? inheritedAcl(source.details) : source.details.tags,
-        setMs: { ...own.attributeTimesMs, [attribute]: changeMs },
-        changedAsCurrentMs: Math.max(changeMs, own.details.changedAsCurrentMs ?? 0),
-      },
-    );
+    const changes = changesToInherit(source, decodeHistory({ id: heir.id, details }), attribute);
+    if (changes) details = updatedDetails({ ...heir, details }, changes);
   }
   if (details === heir.details) return undefined;
   update(db, heir.id, { details });
   return { ...heir, details };
+}
+
+function changesToInherit(
+  source: RowHistory,
+  heir: RowHistory,
+  attribute: Attribute,
+): Partial<StoredDetails> | undefined {
+  const seenMs = heir.details.inherits?.[attribute];
+  const changeMs = inheritableChangeMs(source, attribute);
+  if (seenMs === undefined || changeMs <= seenMs) return undefined;
+  if (changeMs <= (heir.attributeTimesMs?.[attribute] ?? 0)) {
+    // The heir keeps its own ACL. But a client may have set that by version id, which must not keep `private` from the next heir.
+    const isNews = attribute === "acl" && changeMs > madePrivateMs(heir.details, heir.attributeTimesMs);
+    return isNews ? { privateMs: changeMs } : undefined;
+  }
+  return {
+    [attribute]: attribute === "acl" ? "private" : source.details.tags,
+    setMs: { ...heir.attributeTimesMs, [attribute]: changeMs },
+    changedAsCurrentMs: Math.max(changeMs, heir.details.changedAsCurrentMs ?? 0),
+  };
 }
 
 /** Only "private" is inherited. Otherwise the bucket's settings apply to the new version. */
@@ -100,17 +112,21 @@ export function inheritedAcl(replaced: ObjectAttributes | undefined): ObjectAttr
   return replaced?.acl === "private" ? "private" : undefined;
 }
 
-/** Returns when a version got the value of an attribute, or 0 if its heirs must not get that value. */
+/** Returns when a version got its tags or the ACL `private`, or 0 if its heirs get nothing from it. */
 function inheritableChangeMs(version: RowHistory, attribute: Attribute): number {
+  if (attribute === "tags") return changedAsCurrentMs(version, attribute) ?? 0;
   const { details, publication, attributeTimesMs } = version;
-  const setMs = attributeTimesMs?.[attribute];
-  // A client that changes a noncurrent version by its id means only that version.
-  if (setMs !== undefined) return setMs <= (details.changedAsCurrentMs ?? 0) ? setMs : 0;
-  // A version can also be private from its publication on, as after a rollback. The opposite is never inferred: only a
-  // client's own PutObjectAcl makes an heir public. Rows that a restore, an import or a rebuild inserts into the past
-  // have overlapped nothing.
+  if (attributeTimesMs?.acl !== undefined) return madePrivateMs(details, attributeTimesMs);
+  // A version can also be private from its publication on, as after a rollback. Rows that a restore, an import or a rebuild
+  // inserts into the past have overlapped nothing.
   const isOfRequest = publication.eventStamp !== undefined && publication.restoreReadingsMs === undefined;
-  return attribute === "acl" && details.acl === "private" && isOfRequest ? attributeSinceMs(version, attribute) : 0;
+  return details.acl === "private" && isOfRequest ? attributeSinceMs(version, attribute) : 0;
+}
+
+/** Returns the time of an attribute's last change, unless a client made that to a noncurrent version and so meant only that. */
+function changedAsCurrentMs({ details, attributeTimesMs }: RowHistory, attribute: Attribute): number | undefined {
+  const setMs = attributeTimesMs?.[attribute];
+  return setMs !== undefined && setMs <= (details.changedAsCurrentMs ?? 0) ? setMs : undefined;
 }
 
 function hasAnythingToPassOn(row: RankedRow): boolean {

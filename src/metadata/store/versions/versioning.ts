@@ -4,6 +4,7 @@ import * as v from "valibot";
 import { DAY_MS } from "../../../core/limits.ts";
 import { collection, json } from "../../collection.ts";
 import { type ObjectDetails, type Retention, SYSTEM_BUCKET } from "../../object-version.ts";
+import { outlivedProtections } from "../bucket-deletions.ts";
 import { detailsOf, isObjectSize } from "../codec.ts";
 import { readRecord } from "../record-rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
@@ -39,6 +40,13 @@ export function defaultRetention({ objectLock }: Versioning, nowMs: number): Ret
   return { mode, untilMs: until.setUTCFullYear(until.getUTCFullYear() + years) };
 }
 
+/** Adds what a deleted bucket had to the settings of the bucket that has outlived its deletion. */
+export function withVersioningOf(own: Versioning, former: Versioning): Versioning {
+  const objectLock = own.objectLock ?? former.objectLock;
+  const versioning = objectLock ? "Enabled" : (own.versioning ?? former.versioning);
+  return { ...(versioning && { versioning }), ...(objectLock && { objectLock }) };
+}
+
 /** Corrupt settings count as versioning enabled, so that no version is lost. */
 export function versioningOf(db: SqliteFile, bucket: string): Versioning {
   if (bucket === SYSTEM_BUCKET) return {};
@@ -46,7 +54,8 @@ export function versioningOf(db: SqliteFile, bucket: string): Versioning {
     const record = readRecord(db, kind, bucket);
     return record.state === "present" ? record.value.settings : record.state === "unknown" && { versioning: "Enabled" };
   });
-  return Object.assign({}, ...settings);
+  const own: Versioning = Object.assign({}, ...settings);
+  return outlivedProtections(db, bucket).reduce(withVersioningOf, own);
 }
 
 /** Returns the details that a row gets when it is published now. */

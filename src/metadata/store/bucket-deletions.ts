@@ -1,0 +1,115 @@
+/**
+ * Notices an object that has outlived the deletion of its bucket.
+ *
+ * A fence keeps uploads out of a bucket that is being deleted, but only on nodes that hear of it in time. If a node crashes
+ * after it has stored a deletion, the others go on filling the bucket, and the deletion arrives when that node returns. A
+ * node that is silent during a deletion may bring an object instead. Either way, the object was stored under restrictions
+ * that the deletion has removed. No order of ids or times tells such an object from the first one of a new bucket. So each
+ * upload names the last deletion of its bucket that it has seen (`ObjectDetails.follows`).
+ *
+ * An object and a deletion that it has not seen can only meet in a transaction that brings one of them. That transaction
+ * also stores a *mark*, and while the mark stands, the restrictions in the record of the deletion apply to the bucket. The
+ * next change of the bucket's settings, or else the garbage collector, writes them as ordinary settings and ends the mark.
+ * From then on, they can be lifted like any others.
+ *
+ * Grants don't return. The name may belong to a new bucket by now, whose objects they would publish.
+ */
+
+import { hash } from "node:crypto";
+import * as v from "valibot";
+import { text } from "../../core/json.ts";
+import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
+import { collection, json, type Reading } from "../collection.ts";
+import { SYSTEM_BUCKET } from "../object-version.ts";
+import { detailsOf, encodeOrder } from "./codec.ts";
+import { ID_TIME_CHARS } from "./order.ts";
+import { encodeRecord, readRecord } from "./record-rows.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { LIVE, type NewVersion, NONCURRENT } from "./stored-row.ts";
+
+export const DELETED_BUCKETS_ROW = "deleted-buckets/";
+
+/** What the store needs of `DeletedBucket`. */
+interface Deletion {
+  readonly id: string;
+  readonly protections?: object | undefined;
+}
+
+const DELETIONS = collection(DELETED_BUCKETS_ROW, { buckets: json<Deletion[]>(v.array(v.object({ id: text }))) });
+
+/** `follows` is that of the object. A mark has ended once it has `isTakenOver`, or the bucket was deleted again. */
+export const MARKS = collection("outlived-deletions/", { follows: text, isTakenOver: v.optional(text) });
+
+export function markKeyOf(bucket: string, lastDeletionId: string): string {
+  return `${bucket}/${lastDeletionId}`;
+}
+
+/**
+ * How many versions are examined when a deletion or an object arrives. If a node misses an object among so many, the node
+ * that had the other of the two first still finds it.
+ */
+const OF_BUCKET_MAX_COUNT = 10_000;
+const OF_OBJECT_MAX_COUNT = 16;
+
+/** Returns the known deletions of a bucket, the oldest first. */
+export function deletionsOf(db: SqliteFile, bucket: string): readonly Deletion[] {
+  const record = readRecord(db, DELETIONS, bucket);
+  return record.state === "present" ? record.value.buckets : [];
+}
+
+/** Whether the bucket was deleted without the upload of this row knowing. Rows without `follows` make no such claim. */
+export function hasMissedDeletion(deletions: readonly Deletion[], { details }: Pick<NewVersion, "details">): boolean {
+  const last = deletions.at(-1);
+  return last !== undefined && (detailsOf(details).follows ?? last.id) < last.id;
+}
+
+/** Returns the deletions whose restrictions apply because of a standing mark. A corrupt mark stands for all of them. */
+export function outlivedDeletions<T extends Deletion>(
+  deletions: readonly T[],
+  readMark: (lastDeletionId: string) => Reading<v.InferOutput<typeof MARKS.schema>>,
+): readonly T[] {
+  const last = deletions.at(-1);
+  const mark = last && readMark(last.id);
+  if (mark?.state === "unknown" && mark.reason === "corrupt") return deletions;
+  if (mark?.state !== "present" || mark.value.isTakenOver !== undefined) return [];
+  return deletions.filter(({ id }) => id > mark.value.follows);
+}
+
+/** Returns the versioning and the object lock that a standing mark keeps in force, for the transactions of the store. */
+export function outlivedProtections(db: SqliteFile, bucket: string): object[] {
+  const readMark = (id: string) => readRecord(db, MARKS, markKeyOf(bucket, id));
+  return outlivedDeletions(deletionsOf(db, bucket), readMark).map(({ protections = {} }) => protections);
+}
+
+/**
+ * Must follow when rows of this object or record have arrived, and its current version is chosen. Returns the row of the
+ * mark that the caller must publish, if one is due. All nodes derive the same row.
+ */
+export function dueMark(db: SqliteFile, { bucket, name }: ObjectLocation): NewVersion | undefined {
+  if (bucket !== SYSTEM_BUCKET) return markFor(db, bucket, name);
+  return name.startsWith(DELETED_BUCKETS_ROW) ? markFor(db, name.slice(DELETED_BUCKETS_ROW.length)) : undefined;
+}
+
+function markFor(db: SqliteFile, bucket: string, name?: string): NewVersion | undefined {
+  const last = deletionsOf(db, bucket).at(-1);
+  if (!last) return undefined;
+  const follows = earliestFollowed(db, bucket, name);
+  if (follows === undefined || follows >= last.id) return undefined;
+  const key = markKeyOf(bucket, last.id);
+  if (readRecord(db, MARKS, key).state !== "absent") return undefined;
+  const id = (last.id.slice(0, ID_TIME_CHARS) + hash("sha1", `${key} ${follows}`)).slice(0, last.id.length);
+  // With the lowest order, a mark that another node stores late gives way to the record that has ended it.
+  return encodeRecord(id, MARKS.prefix + key, { follows }, { order: encodeOrder({ baseMs: 0, baseId: id, step: 0 }) });
+}
+
+/** Returns the least `follows` among the current and noncurrent versions of a bucket, or of one of its objects. */
+function earliestFollowed(db: SqliteFile, bucket: string, name: string | undefined): string | undefined {
+  const where = name === undefined ? "bucket = ?" : "bucket = ? AND name = ?";
+  const limit = name === undefined ? OF_BUCKET_MAX_COUNT : OF_OBJECT_MAX_COUNT;
+  const place = name === undefined ? [bucket] : [bucket, name];
+  const rowsIn = (index: string, state: number) =>
+    `SELECT * FROM (SELECT details FROM versions INDEXED BY ${index} WHERE state = ${state} AND ${where} LIMIT ${limit})`;
+  const sql = `SELECT min(CASE WHEN json_valid(details) THEN details ->> '$.follows' END) AS follows
+    FROM (${rowsIn("live", LIVE)} UNION ALL ${rowsIn("kept", NONCURRENT)})`;
+  return db.get<{ follows: string | null }>(sql, ...place, ...place)?.follows ?? undefined;
+}

@@ -1,0 +1,158 @@
+import { accessSettingsOf } from "../../src/buckets/restrictions.ts";
+import type { BucketSettings } from "../../src/buckets/settings.ts";
+import { POLICY } from "../../src/buckets/settings-records.ts";
+import { settingsOfPolicy } from "../../src/iam/policy/bucket-policy.ts";
+import { allow, deny, forEverybody } from "../support/access/policies.ts";
+import { bodyOf, OBJECT, type ObjectNode, openObjectNodes } from "../support/metadata/object-nodes.ts";
+
+const DENIAL = deny("GetObject", "docs/secret/*");
+const GRANT = allow("GetObject", "docs/*");
+const BLOCK = {
+  BlockPublicAcls: true,
+  IgnorePublicAcls: false,
+  BlockPublicPolicy: false,
+  RestrictPublicBuckets: false,
+};
+const PROTECTIONS = {
+  versioning: "Enabled",
+  objectLock: { byDefault: { mode: "GOVERNANCE", days: 1 } },
+  publicAccessBlock: BLOCK,
+  ownership: "BucketOwnerEnforced",
+} as const;
+
+const policyOf = (...statements: object[]) => settingsOfPolicy(forEverybody(...statements), "docs");
+const settingsAt = (node: ObjectNode) => node.objects.buckets.settings("docs");
+const effectsAt = (node: ObjectNode) =>
+  JSON.parse(settingsAt(node).policy ?? '{"Statement":[]}').Statement.map(({ Effect }: { Effect: string }) => Effect);
+
+/** A restricted bucket on three nodes. */
+async function openBucket(more: Partial<BucketSettings> = {}) {
+  const nodes = await openObjectNodes({ names: "abc" });
+  const { a, network, finish } = nodes;
+  network.version = "0.9.0";
+  await finish(a.objects.bucketRequests.create("docs", { ...policyOf(DENIAL, GRANT), ...PROTECTIONS, ...more }));
+  const reunite = async () => {
+    network.apart = "";
+    for (let count = 0; count < 3; count++) await finish(network.round());
+  };
+  await reunite();
+  return { ...nodes, reunite };
+}
+
+/** Node b stores the deletion, and crashes before any peer has it. The bucket then gets an object. */
+async function openWithLateDeletion() {
+  const nodes = await openBucket();
+  await nodes.partition();
+  await nodes.finish(nodes.b.objects.buckets.remove("docs"));
+  await nodes.clock.advance(60_000);
+  await nodes.finish(nodes.a.put("confidential"));
+  return nodes;
+}
+
+/** Node b publishes an object, and is silent while the bucket is deleted. */
+async function openWithLateObject() {
+  const nodes = await openBucket();
+  const { a, b, finish } = nodes;
+  await nodes.partition();
+  const upload = { id: b.metastore.newId(), object: OBJECT, follows: b.objects.buckets.deleted.followed("docs") };
+  const { row } = await finish(b.objects.uploads.store(upload, bodyOf("confidential")));
+  await finish(b.metastore.write("publish", row.id));
+  await finish(a.objects.bucketRequests.remove("docs"));
+  return nodes;
+}
+
+describe.each([
+  { late: "deletion", open: openWithLateDeletion },
+  { late: "object", open: openWithLateObject },
+])("a bucket that has outlived its deletion because of a late $late", ({ open }) => {
+  test("keeps its restrictions on all nodes, but not its grants", async () => {
+    const { a, b, reunite } = await open();
+    await reunite();
+    for (const node of [a, b]) {
+      expect(await node.textOf(node.current())).toBe("confidential");
+      expect(settingsAt(node)).toMatchObject(PROTECTIONS);
+      expect(effectsAt(node)).toEqual(["Deny"]);
+    }
+  });
+
+  test("locks new objects", async () => {
+    const { b, reunite, finish } = await open();
+    await reunite();
+    const { version } = await finish(b.put("next"));
+    expect(version.details).toMatchObject({ isVersioned: true, retention: { mode: "GOVERNANCE" } });
+  });
+
+  test("makes a request begin again that was authorized before its node had both", async () => {
+    const { a, b, network, finish } = await open();
+    network.apart = "";
+    const deleter = [a, b].find((node) => !node.current()) as ObjectNode;
+    const reading = finish(deleter.objects.find("docs", "a"));
+    if (deleter === b) await expect(reading).rejects.toThrow("has just got its restrictions back");
+    else await reading.catch(() => undefined); // Its quorum need not include the node with the object.
+    expect(deleter.current() === null || effectsAt(deleter).includes("Deny")).toBe(true);
+  });
+
+  test("gets them as ordinary settings, which older releases know", async () => {
+    const { a, b, reunite, finish } = await open();
+    await reunite();
+    const before = settingsAt(b);
+    await finish(a.objects.buckets.takeOverOutlived());
+    await reunite();
+    expect(b.objects.buckets.deleted.outlivedNames()).toEqual([]);
+    expect(b.metastore.records.get(POLICY, "docs")).toMatchObject({ value: { settings: { policy: before.policy } } });
+    expect(accessSettingsOf(settingsAt(b))).toEqual(accessSettingsOf(before));
+    expect(settingsAt(b)).toMatchObject(PROTECTIONS);
+  });
+
+  test("lets its owner lift one of them for good, and keeps the others", async () => {
+    const { a, b, reunite, finish } = await open();
+    await reunite();
+    await finish(b.objects.bucketRequests.set("docs", policyOf(GRANT)));
+    await finish(a.metastore.write("setAttributes", a.current()?.id as string, { tags: { seen: "again" } }));
+    await reunite();
+    for (const node of [a, b]) {
+      expect(effectsAt(node)).toEqual(["Allow"]);
+      expect(settingsAt(node)).toMatchObject(PROTECTIONS);
+    }
+  });
+});
+
+test("a new bucket of the name keeps its own restrictions, and does not publish the late object", async () => {
+  const { a, b, reunite, finish } = await openWithLateObject();
+  const own = policyOf(deny("DeleteObject", "docs/*"), allow("ListBucket", "docs"));
+  await finish(a.objects.bucketRequests.create("docs", { ...own, acl: "public-read" }));
+  await reunite();
+  expect(effectsAt(b)).toEqual(["Deny", "Deny"]);
+  expect(b.objects.buckets.isPublic(OBJECT)).toBe(false);
+});
+
+test("an upload after a completed deletion starts a new bucket, also for a node that learns of both at once", async () => {
+  const { a, b, reunite, finish, partition } = await openBucket();
+  await partition();
+  await finish(a.objects.bucketRequests.remove("docs"));
+  await finish(a.put("in a new bucket"));
+  await reunite();
+  expect(effectsAt(b)).toEqual([]);
+  expect(settingsAt(b).objectLock).toBeUndefined();
+});
+
+test("an object of an older release, which names no deletion, brings no restrictions back", async () => {
+  const { a, b, reunite, finish } = await openBucket();
+  await finish(a.objects.bucketRequests.remove("docs"));
+  const { row } = await finish(b.objects.uploads.store({ id: b.metastore.newId(), object: OBJECT }, bodyOf("new")));
+  await finish(b.metastore.write("publish", row.id));
+  await reunite();
+  expect(await a.textOf(a.current())).toBe("new");
+  expect(effectsAt(a)).toEqual([]);
+});
+
+test("an upload is not published if its node hears of the deletion after the upload's last check", async () => {
+  const { a, b, clock, reunite, finish, partition } = await openBucket();
+  await partition();
+  await finish(a.objects.bucketRequests.remove("docs"));
+  await clock.advance(1_000); // The id of the upload is greater than that of the deletion.
+  const upload = { id: b.metastore.newId(), object: OBJECT, follows: b.objects.buckets.deleted.followed("docs") };
+  const { row } = await finish(b.objects.uploads.store(upload, bodyOf("late")));
+  await reunite();
+  expect(await finish(b.metastore.write("publish", row.id))).toBeNull();
+});
