@@ -72,16 +72,17 @@ export async function restoreObject(object: Restorable, body: BodyReader, option
 /** Stores a version with its former id and position. Does nothing if the version exists. */
 export async function restoreVersion(
   object: Restorable,
-  { id, ...placement }: RestoredVersion,
+  { id, ...saved }: RestoredVersion,
   body: BodyReader,
   options: RestoreOptions,
 ): Promise<void> {
   const { objects, signal, placer = objects.history.restored } = options;
-  const reserved = await placer.reserve({ bucket: object.bucket, name: object.name, id, ...placement });
+  const reserved = await placer.reserve({ bucket: object.bucket, name: object.name, id, ...saved });
   if (!reserved) {
     for (const sizeBytes of object.partBytes) await discardChunks(body.take(sizeBytes));
     return body.end();
   }
+  const placement = reserved.placement ?? saved;
   if (object.sha1 === "") return restoreParts(object, body, options, { ...reserved, placement });
   const { whole, upload: bytes } = wholeOf(object, body, options);
   const isVersioned = reserved.isUnversioned ? undefined : (placement.isVersioned ?? false);
@@ -110,7 +111,8 @@ export async function restoreMarker(
   placer: VersionPlacer = objects.history.restored,
 ) {
   const reserved = await placer.reserve({ ...marker, id, ...placement });
-  if (reserved) await placer.publish(placement, async () => markerOf({ ...marker, id: reserved.id }));
+  if (reserved)
+    await placer.publish(reserved.placement ?? placement, async () => markerOf({ ...marker, id: reserved.id }));
 }
 
 function originOf({ bucket }: Restorable, { buckets }: Objects): Pick<ObjectDetails, "isFromBackup"> {
@@ -192,7 +194,7 @@ function publisherAt(placement: Placement, { acl }: Restorable, { objects, place
         name,
         expiresMs,
         sizeBytes,
-        details: encodeDetails({ ...details, acl, inherits: undefined }),
+        details: encodeDetails({ ...details, acl, inherits: undefined, follows: undefined }),
       };
     });
 }

@@ -1,5 +1,9 @@
+import { savedVersionOf } from "../../src/backup/restoring/listed-objects.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { restoreObject } from "../../src/objects/restore.ts";
+import type { ObjectVersion } from "../../src/metadata/object-version.ts";
+import { storedFormOf } from "../../src/metadata/store/codec.ts";
+import { restoreObject, restoreVersion } from "../../src/objects/restore.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 import { OBJECT, type ObjectNode, openObjectNodes } from "../support/metadata/object-nodes.ts";
 
 const SHA1 = keyOfBytes(Buffer.from("x")).slice("sha1:".length);
@@ -63,4 +67,30 @@ test("a failed restore reports its cause, also if its upload can't be aborted", 
   const { a } = await openObjectNodes();
   jest.spyOn(a.multipart, "abort").mockRejectedValue(new Error("EIO"));
   await expect(restore(a, { sha1: "", partBytes: [1] }, 2)).rejects.toThrow("too long");
+});
+
+test("a copy onto itself stays above its source when both come back under new ids", async () => {
+  const { a, network, finish } = await openObjectNodes();
+  network.version = "0.9.0";
+  await finish(a.objects.bucketRequests.set(OBJECT.bucket, { createdMs: 1, versioning: "Enabled" }));
+  const { signal } = new AbortController();
+  const body = { take: () => streamOf(Buffer.from("x")), end: async () => undefined };
+
+  for (let round = 0; round < 12; round++) {
+    const name = `object-${round}`;
+    await finish(a.put("x", { name, type: "text/source" }));
+    const source = a.current(name) as ObjectVersion;
+    await finish(a.put("x", { name, type: "text/copy", edits: source }));
+    const versions = [source, a.current(name) as ObjectVersion];
+    for (const version of versions)
+      await finish(a.objects.history.change(version, { kind: "destroy", mayBypass: false }));
+    expect(a.current(name)).toBeNull();
+
+    for (const version of versions) {
+      const file = { ...OBJECT, name, type: version.details.type, sha1: SHA1, partBytes: [1], modifiedMs: 5 };
+      const saved = { id: version.id, ...savedVersionOf(storedFormOf(version)) };
+      await finish(restoreVersion(file, saved, body, stub({ ...a, signal })));
+    }
+    expect(a.current(name)?.details.type).toBe("text/copy");
+  }
 });

@@ -4,6 +4,7 @@ import { CaskError } from "../../core/errors.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import type { Known } from "../../metadata/replication/replicator.ts";
+import { decodePublication, encodeOrder } from "../../metadata/store/codec.ts";
 import { PROPOSAL_ID } from "../../metadata/store/decisions.ts";
 import { stemOf } from "../../metadata/store/order.ts";
 import type { NewVersion } from "../../metadata/store/stored-row.ts";
@@ -19,6 +20,8 @@ export interface Reservation {
    * it leaves no second blob. It is undefined for a new id, which no second attempt uses.
    */
   readonly nonce: string | undefined;
+  /** Replaces the saved placement. */
+  readonly placement?: Placement | undefined;
   /** Set if the bucket has no versioning, which only an import allows. */
   readonly isUnversioned?: boolean;
 }
@@ -50,7 +53,8 @@ export class RestoredVersions {
           continue;
         if (row?.state === "live") return null;
         if (!isVersioned && metastore.table.hasNullVersion(bucket, name)) throw superseded();
-        return { id, nonce: row?.details.nonce ?? metastore.newId() };
+        const placement = id === saved.id ? undefined : withExplicitOrder(saved);
+        return { id, nonce: row?.details.nonce ?? metastore.newId(), placement };
       }
     };
     return replicator.read(query, { scope: { bucket, name, hasHistory: () => true }, what: "the versions" });
@@ -71,6 +75,16 @@ export class RestoredVersions {
     if (row?.kind === "object") return row;
     throw new CaskError("NOT_FOUND", "the upload has ended");
   }
+}
+
+/**
+ * Unless a version has an order of its own, its id is part of its order. Copies onto itself and conditional writes name that
+ * order to stand right after it. So a version that comes back under another id takes its former order along, or it could end
+ * up above them.
+ */
+function withExplicitOrder({ id, ...saved }: Pick<ObjectVersion, "id"> & Placement): Placement {
+  const { shownMs, isVersioned, timesMs, foreignId } = saved;
+  return { shownMs, isVersioned, timesMs, foreignId, order: encodeOrder(decodePublication(id, saved).order) };
 }
 
 function superseded(): CaskError {
