@@ -31,7 +31,7 @@ import { isForm, postObject } from "./post-object.ts";
 import { answerProbe, asksForMetrics } from "./probes.ts";
 import { checkLength, parseRequest, type S3Request } from "./request.ts";
 import { guardFromSharedCaches } from "./shared-caches.ts";
-import { endKeptAlive, isKeptAlive } from "./slow-answer.ts";
+import { endKeptAlive, isKeptAlive, readsErrorAfterSuccess } from "./slow-answer.ts";
 import { xmlOf } from "./xml.ts";
 
 /** S3's limit for request headers. It applies here too, so that applications tested with cask also work there. */
@@ -206,7 +206,7 @@ export function sendS3Error(context: S3Context, req: IncomingMessage, res: Serve
   const body = xmlOf("Error", { ...elements, ...subject, Resource: resource, RequestId: requestId })
     .replace(/ xmlns="[^"]*"/, "")
     .replaceAll("&quot;", '"');
-  if (isKeptAlive(res)) return void endKeptAlive(res, body);
+  if (isKeptAlive(res) && readsErrorAfterSuccess(req)) return void endKeptAlive(res, body);
   if (res.headersSent || res.destroyed) return void res.destroy();
   if (status === 503) res.setHeader("retry-after", RETRY_AFTER_SECONDS);
   if (status === 405) res.setHeader("allow", pathOf(req) === "/" ? "GET, HEAD" : "GET, HEAD, PUT, POST, DELETE");

@@ -1,5 +1,6 @@
-import type { ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { type S3Exchange, sendXml } from "./context.ts";
+import { COPY_SOURCE } from "./headers.ts";
 import { type XmlElements, xmlOf } from "./xml.ts";
 
 /** SDKs and proxies give up after 30 to 60 seconds without a byte. */
@@ -34,6 +35,14 @@ export function keepAlive({ context, response }: S3Exchange, setHeaders: () => v
 /** Whether `keepAlive` has sent the status, so that the result or error must go into the body. */
 export function isKeptAlive(response: ServerResponse): boolean {
   return keptAlive.has(response) && !response.writableEnded;
+}
+
+/**
+ * Whether the client looks for an error in the body of a 200. MinIO's SDKs, and so `mc`, don't do that after a copy. Only a
+ * broken connection tells them that it has failed, and they then repeat it.
+ */
+export function readsErrorAfterSuccess({ headers }: Pick<IncomingMessage, "headers">): boolean {
+  return headers[COPY_SOURCE] === undefined || !headers["user-agent"]?.startsWith("MinIO ");
 }
 
 export function endKeptAlive(response: ServerResponse, document: string): void {

@@ -97,3 +97,11 @@ test("SDKs get the error of a long copy", async () => {
   slowDown(new CaskError("TOO_LARGE", "staged"));
   expect([await codeOf(copy("failed")), await codeOf(copyPart())]).toEqual(Array(2).fill("EntityTooLarge"));
 });
+
+test("MinIO's clients, which take each 200 of a copy for success, get a broken connection instead of its error", async () => {
+  slowDown(new CaskError("TOO_LARGE", "staged"));
+  const headers = { "x-amz-copy-source": "docs/small", "user-agent": "MinIO (linux; amd64) minio-go/v7.0.90 mc" };
+  const response = await fetch(`${node.s3Url}/docs/failed`, { method: "PUT", headers });
+  expect(response.status).toBe(200);
+  await expect(response.text()).rejects.toThrow("terminated");
+});
