@@ -12,12 +12,15 @@ export function notReadyBecause(context: StatusContext, port: Port): string | nu
 
 /** Everything that keeps a port from being ready, the most basic first. It depends on no other node's response. */
 export function* unreadyConditions(context: StatusContext, port: Port): Generator<Condition> {
-  const { writes, put, declaredBuckets } = context;
+  const { writes, put, declaredBuckets, replicator } = context;
   yield* outOfServiceConditions(context);
   if (declaredBuckets.areAwaited) yield { code: "buckets_pending", reason: "has not created the declared buckets yet" };
   if (writes.inConflict) yield { code: "uuid_conflict", reason: "another node with this UUID is alive" };
   if (isCutOff(context) && !servesStaleReads(context, port)) {
     yield { code: "cut_off", reason: "is cut off from most of the cluster" };
+  }
+  if (replicator.isStuckInDoubt && !servesStaleReads(context, port)) {
+    yield { code: "cut_off", reason: "has lost changes of its own, and can't fetch them from the node that has them" };
   }
   if (put.outcomes.areFailing) {
     yield { code: "uploads_failing", reason: `uploads fail: ${put.outcomes.status()?.last_error}` };

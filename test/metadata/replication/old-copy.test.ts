@@ -42,9 +42,11 @@ test("an old copy that its peers reach, but that can't fetch from them, trusts n
 
   expect((await get(1, "a")).answer).toBe("DONT_KNOW");
   expect(node(1).replicator.hasPulledIamWithin(60_000)).toBe(false);
+  expect([1, 2].map((id) => node(id).replicator.isStuckInDoubt)).toEqual([true, false]);
 
   heal();
   await wait(10_000);
   expect((await get(1, "a")).answer).toBe("second");
   expect(node(1).replicator.hasPulledIamWithin(60_000)).toBe(true);
+  expect(node(1).replicator.isStuckInDoubt).toBe(false);
 });

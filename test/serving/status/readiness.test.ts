@@ -44,3 +44,10 @@ test.each([
   expect(notReadyBecause(last, "main")).toBe(main);
   expect(notReadyBecause(last, "s3")).toBe(s3);
 });
+
+test("a node that doubts its own data is unready like one that is cut off", () => {
+  const doubting = voterAmong(["alive", "alive"], {});
+  Object.assign(doubting.replicator, { isStuckInDoubt: true });
+  expect(notReadyBecause(doubting, "s3")).toMatch(/^has lost changes of its own/);
+  expect(notReadyBecause(doubting, "main")).toBeNull();
+});
