@@ -11,6 +11,9 @@ export const EVENTS = [
   "race with a 503",
   "pair with a peer left behind",
   "race with an accepted exception",
+  "access judged",
+  "access partly refused",
+  "crash during a request",
 ] as const;
 
 export type Event = (typeof EVENTS)[number];

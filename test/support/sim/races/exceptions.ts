@@ -39,6 +39,7 @@ const INHERITING_UPLOADS = [
 ];
 const OBJECT_DELETIONS = ["DeleteObject*", "http:delete", "lifecycle"];
 const OBJECT_WRITES = [...INHERITING_UPLOADS, "PutObject:with-attributes", "http:undelete", ...OBJECT_DELETIONS];
+const PUBLICATIONS = ["PutObject:with-attributes", "PutObjectAcl:public-read", "PutObjectAcl:version-public-read"];
 const BUCKET_DELETIONS = ["DeleteBucket", "http:delete-bucket"];
 const LIMIT_CHANGES = ["http:set-limits", "admin:set-bucket-quota", "PutBucketLifecycle*", "DeleteBucketLifecycle"];
 const KEY_REMOVALS = ["http:remove-key", "admin:remove-user"];
@@ -46,8 +47,8 @@ const KEY_REMOVALS = ["http:remove-key", "admin:remove-user"];
 export const EXCEPTIONS: readonly Exception[] = [
   {
     name: "An overwrite stays private",
-    reason: "The upload has seen a private object, and only PutObjectAcl makes what it has stored public.",
-    pairs: [{ operations: INHERITING_UPLOADS, against: [...OBJECT_DELETIONS, "PutObject:with-attributes"] }],
+    reason: "The upload has seen a private object, and only a later PutObjectAcl makes what it has stored public.",
+    pairs: [{ operations: INHERITING_UPLOADS, against: [...OBJECT_DELETIONS, ...PUBLICATIONS] }],
     covers: isMorePrivate,
   },
   {

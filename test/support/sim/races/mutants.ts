@@ -37,6 +37,62 @@ export const RACE_MUTANTS = [
     ],
   },
   {
+    name: "upload-misses-deletion",
+    what: "an upload that begins after a bucket's deletion, but before its node has heard of that, succeeds too",
+    hunter: "races",
+    options: ["--pair", "DeleteBucket+PutObject", "--state", "empty/deny", "--crashes", "no"],
+    edits: [{ file: "src/metadata/store/bucket-fence.ts", from: " || hasMissedDeletion(deletions, upload)", to: "" }],
+  },
+  {
+    name: "late-deletion-drops-restrictions",
+    what: "a node that has crashed in DeleteBucket returns, and the bucket keeps its objects but loses its Deny and its lock",
+    hunter: "races",
+    options: ["--pair", "DeleteBucket+PutObject", "--state", "empty/deny", "--crashes", "yes"],
+    edits: [{ file: "src/metadata/store/changes.ts", from: "if (mark) putRecord(db, mark);", to: "" }],
+  },
+  {
+    name: "late-publication-is-inherited",
+    what: "a public-read that has failed in a crash arrives later, and publishes other content that was made private since",
+    hunter: "races",
+    options: [
+      ...["--pair", "PutObjectAcl:public-read+PutObjectAcl:private", "--state", "unversioned/public/private"],
+      ...["--follow-ups", "PutObject,PutObjectAcl:private", "--crashes", "yes"],
+    ],
+    edits: [
+      { file: "src/objects/attribute-changes.ts", from: 'attributes.acl !== "private" && ', to: "" },
+      {
+        file: "src/metadata/store/versions/inheritance.ts",
+        from: "return madePrivateMs(details, attributeTimesMs);",
+        to: "return changedAsCurrentMs(version, attribute) ?? 0;",
+      },
+      {
+        file: "src/metadata/store/versions/inheritance.ts",
+        from: '"acl" ? "private" :',
+        to: '"acl" ? inheritedAcl(source.details) :',
+      },
+    ],
+  },
+  {
+    name: "private-is-not-stored-again",
+    what: "private is acknowledged without being stored, and loses to a public-read that has failed in a crash before",
+    hunter: "races",
+    options: [
+      ...["--pair", "PutObjectAcl:public-read+PutObjectAcl:private", "--state", "unversioned/public/private"],
+      ...["--crashes", "yes"],
+    ],
+    edits: [{ file: "src/objects/attribute-changes.ts", from: 'attributes.acl !== "private" && ', to: "" }],
+  },
+  {
+    name: "change-by-id-hides-private",
+    what: "a change of the former version by its id keeps an overlapping private from the new one",
+    hunter: "races",
+    options: [
+      ...["--pair", "PutObjectAcl:private+PutObject", "--state", "versioned/public/plain"],
+      ...["--follow-ups", "PutObjectAcl:version", "--crashes", "no"],
+    ],
+    edits: [{ file: "src/metadata/store/details-updates.ts", from: "isHidden && ", to: "false && " }],
+  },
+  {
     name: "key-created-twice",
     what: "two nodes both create an access key of one name, and one of the secrets does not work",
     hunter: "races",

@@ -1,3 +1,4 @@
+import { accessIn, tryDestroying, tryReading } from "./access.ts";
 import { BUCKET_CREATIONS, BUCKET_DELETIONS, SETTING_CHANGES } from "./buckets/operations.ts";
 import { BUCKET_STATES } from "./buckets/states.ts";
 import { lookAtBucket } from "./buckets/view.ts";
@@ -17,9 +18,13 @@ export interface Pair {
   readonly b: Operation;
 }
 
-const OBJECT: Subject = { states: OBJECT_STATES, look: lookAtObject };
-const BUCKET: Subject = { states: BUCKET_STATES, look: lookAtBucket };
-const ACCESS_KEY: Subject = { states: KEY_STATES, look: lookAtKeys };
+const OBJECT: Subject = { states: OBJECT_STATES, look: lookAtObject, tryReading, tryDestroying };
+const BUCKET: Subject = { states: BUCKET_STATES, look: lookAtBucket, tryReading, tryDestroying };
+const ACCESS_KEY: Subject = {
+  states: KEY_STATES,
+  look: lookAtKeys,
+  tryReading: async (client, fixture) => accessIn(await lookAtKeys(client, fixture)),
+};
 
 const BUCKET_OPERATIONS = [...BUCKET_CREATIONS, ...BUCKET_DELETIONS, ...SETTING_CHANGES];
 
@@ -42,6 +47,24 @@ export const PAIRS: readonly Pair[] = [
   ...pairsBetween(BUCKET, FIRST_UPLOADS, BUCKET_DELETIONS),
   ...pairsAmong(ACCESS_KEY, KEY_OPERATIONS),
 ];
+
+/** What the second client may go on with after a change of an object: the requests that decide who can read it. */
+const FOLLOW_UPS = objectOperations(
+  "PutObject",
+  "PutObjectAcl:private",
+  "PutObjectAcl:version",
+  "PutObjectAcl:version-public-read",
+);
+
+export function followUpsOf({ subject }: Pair): readonly Operation[] {
+  return subject === OBJECT ? FOLLOW_UPS : [];
+}
+
+export function operationNamed(wanted: string): Operation {
+  const operation = OPERATIONS.find(({ name }) => name === wanted);
+  if (operation) return operation;
+  throw new Error(`there is no operation ${wanted}`);
+}
 
 /** Finds the pairs "A+B", in either order. A name that ends with `*` stands for all that begin so. */
 export function pairsNamed(wanted: string): Pair[] {

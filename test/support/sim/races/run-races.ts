@@ -1,8 +1,18 @@
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { Site, Violation } from "../lagging/site.ts";
+import { AccessJudge, type Script } from "./access-judge.ts";
 import type { Event } from "./events.ts";
 import { PairJudge } from "./judge.ts";
-import { needsMasterKey, PAIRS, type Pair, pairsNamed, statesFor, swapped } from "./pairs.ts";
+import {
+  followUpsOf,
+  needsMasterKey,
+  operationNamed,
+  PAIRS,
+  type Pair,
+  pairsNamed,
+  statesFor,
+  swapped,
+} from "./pairs.ts";
 import { clusterStage, type DistantNode, setLatency, singleNodeStage } from "./stages.ts";
 import type { State } from "./subject.ts";
 import { pauseWorker } from "./workers.ts";
@@ -13,6 +23,8 @@ const PAIRS_PER_SEED = 20;
 const RACES_PER_STAGE = 3;
 /** Chosen pairs are examined more closely. */
 const RACES_PER_STAGE_IF_CHOSEN = 8;
+
+const CRASHING_SHARE = 1 / 3;
 
 /** A run fails if a greater share of its races has a 503, or if a smaller share on either stage really overlaps. */
 const REFUSED_MAX_SHARE = 0.35;
@@ -30,6 +42,10 @@ export interface Selection {
   /** The name of the starting state. Default: the seed chooses one for each pair. */
   readonly state?: string | undefined;
   readonly racesCount?: number | undefined;
+  /** Operations that the second client sends after its first, separated by commas. Default: the seed chooses up to two. */
+  readonly followUps?: string | undefined;
+  /** Whether the node of the first request crashes. Default: in one of three seeds. */
+  readonly crashes?: boolean | undefined;
 }
 
 /** Overlaps pairs of operations on one node and on a cluster, and compares the outcomes with the serial ones. */
@@ -61,6 +77,7 @@ async function* judgeAll(site: Site, pairs: readonly Pair[], selection: Selectio
   await startSite(site);
   const distant = site.chance(0.3) ? addDistantNode(site) : undefined;
   const racesCount = selection.racesCount ?? (selection.pair ? RACES_PER_STAGE_IF_CHOSEN : RACES_PER_STAGE);
+  const withCrashes = selection.crashes ?? site.chance(CRASHING_SHARE);
   let bucketsCount = 0;
   const newBucketName = () => `race-${String(bucketsCount++).padStart(5, "0")}`;
   for (const listed of pairs) {
@@ -68,9 +85,26 @@ async function* judgeAll(site: Site, pairs: readonly Pair[], selection: Selectio
     const state = selection.state ? stateNamed(pair, selection.state) : site.pick(statesFor(pair));
     const stages = [singleNodeStage(site), clusterStage(site, pair, distant)];
     yield* await new PairJudge(site, pair, state, newBucketName).judge(stages, racesCount);
+    // In a chosen pair, the operation that is named first is the one that crashes.
+    const isReversed =
+      selection.pair !== undefined && !selection.pair.split(",").some((each) => each.startsWith(`${pair.a.name}+`));
+    const script = scriptOf(site, isReversed ? swapped(pair) : pair, state, selection);
+    if (script) {
+      const stage = clusterStage(site, script.pair, distant);
+      yield* await new AccessJudge(site, script, newBucketName).judge(stage, racesCount, withCrashes);
+    }
     const isLeftBehind = distant && site.listening.some(({ run }) => run?.blobs.slowPeers.has(distant.host.uuid));
     if (isLeftBehind) site.cluster.count("pair with a peer left behind" satisfies Event);
   }
+}
+
+/** Returns undefined for a pair with a background worker, which has no request to crash in. */
+function scriptOf(site: Site, pair: Pair, state: State, { followUps }: Selection): Script | undefined {
+  const choices = followUpsOf(pair);
+  const seeded = () => Array.from({ length: choices.length > 0 ? site.pick([0, 1, 2]) : 0 }, () => site.pick(choices));
+  const operations = [pair.a, pair.b, ...(followUps?.split(",").map(operationNamed) ?? seeded())];
+  const [first, ...others] = operations.filter((operation) => "request" in operation);
+  return first && others.length === operations.length - 1 ? { pair, state, first, others } : undefined;
 }
 
 function addDistantNode(site: Site): DistantNode {

@@ -1,4 +1,5 @@
 import type { Request } from "../lagging/endpoint.ts";
+import type { Access } from "./access.ts";
 import type { Client, Exchange } from "./client.ts";
 import type { Fixture } from "./fixture.ts";
 
@@ -50,4 +51,7 @@ export type View = Record<string, Exchange>;
 export interface Subject {
   readonly states: readonly State[];
   readonly look: (client: Client, fixture: Fixture) => Promise<View>;
+  readonly tryReading: (client: Client, fixture: Fixture) => Promise<Access>;
+  /** Comes last, because it changes what it finds. */
+  readonly tryDestroying?: (client: Client, fixture: Fixture) => Promise<Access>;
 }

@@ -147,6 +147,12 @@ const ATTRIBUTES: readonly Operation[] = [
       s3(`PUT ${object}?acl&versionId=${latestVersionId}`, { headers: { "x-amz-acl": "private" } }),
   },
   {
+    name: "PutObjectAcl:version-public-read",
+    needs: ["object", "public", "versions"],
+    request: ({ object, latestVersionId }) =>
+      s3(`PUT ${object}?acl&versionId=${latestVersionId}`, { headers: { "x-amz-acl": "public-read" } }),
+  },
+  {
     name: "PutObjectTagging",
     needs: ["object"],
     request: ({ object }, side) => s3(`PUT ${object}?tagging`, { body: tagging("tagged-by", side) }),
