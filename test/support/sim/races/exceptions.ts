@@ -6,6 +6,7 @@ import { SIDES } from "./subject.ts";
 
 /** One aspect, as the overlap has left it and as a serial order has. */
 interface Deviation {
+  readonly pair: Pair;
   readonly aspect: string;
   /** The name of the operation, if the aspect is its answer. */
   readonly answerOf: string | undefined;
@@ -61,8 +62,16 @@ export const EXCEPTIONS: readonly Exception[] = [
   {
     name: "An object is deleted twice",
     reason: "An unconditional deletion tells what its node saw. To know more, it would need a round trip.",
-    pairs: [{ operations: ["http:delete"], against: OBJECT_DELETIONS }],
-    covers: (deviation) => succeedsInsteadOf404(deviation) || differsOnlyInDeleteMarkers(deviation),
+    pairs: [
+      { operations: ["http:delete"], against: OBJECT_DELETIONS },
+      {
+        operations: ["lifecycle"],
+        against: ["DeleteObject:if-match", "PutObject:if-match", "CopyObject:onto-itself*"],
+      },
+    ],
+    covers: (deviation) =>
+      differsOnlyInDeleteMarkers(deviation) ||
+      (isPairOf(deviation.pair, ["http:delete"], OBJECT_DELETIONS) && succeedsInsteadOf404(deviation)),
   },
   {
     name: "A bucket is deleted twice",
@@ -186,7 +195,7 @@ export function exceptionsFor(pair: Pair, isCluster: boolean, differences: reado
     if (actual === undefined || expected === undefined) return null;
     const side = SIDES.find((each) => aspect === `answer ${each}`);
     const answerOf = side && pair[side].name;
-    const deviation = { aspect, answerOf, actual: JSON.parse(actual), expected: JSON.parse(expected) };
+    const deviation = { pair, aspect, answerOf, actual: JSON.parse(actual), expected: JSON.parse(expected) };
     const exception = candidates.find(({ covers }) => covers(deviation));
     if (!exception) return null;
     applied.add(exception);
