@@ -149,7 +149,7 @@ describe("a malformed form is answered with 400", () => {
   });
 
   test("if it has 10,000 parts", async () => {
-    const body = Buffer.concat([...Array.from({ length: 10_000 }, (_, i) => part(`p${i}`, "x")), END]);
+    const body = Buffer.concat([...Array.from({ length: 10_000 }, (_, i) => part(`p${i}`, "x", false)), END]);
     const answer = await raw([head("POST", "/", { ...MULTIPART, "content-length": body.length }), body]);
     expect(answer).toEqual({ status: 400, text: expect.stringContaining("more than 100 parts") });
   });
