@@ -15,6 +15,8 @@ const REPAIR = {
     unreadable: 0,
     lastPassSeconds: null,
     secondsLeft: null,
+    lastPassAgeSeconds: null,
+    dueSeconds: null,
     storedBytes: null,
   },
   trim: { waiting: 0, refused: 0 },
@@ -153,7 +155,17 @@ test("exports the figures of the cache, the index, S3, the scrub and finished re
       status: () => ({
         ...REPAIR,
         reconcile: { passes: 1, postponedBlobs: null, missingCopies: 2, lastPassSeconds: 3 },
-        scrub: { passes: 4, visited: 5, bytes: 6, unreadable: 7, secondsLeft: 8, storedBytes: 9 },
+        scrub: {
+          passes: 4,
+          visited: 5,
+          bytes: 6,
+          unreadable: 7,
+          secondsLeft: 8,
+          storedBytes: 9,
+          lastPassAgeSeconds: 10,
+          dueSeconds: -11,
+        },
+        vanished: { count: 12 },
       }),
     },
   });
@@ -164,6 +176,7 @@ test("exports the figures of the cache, the index, S3, the scrub and finished re
     ...['s3_requests{kind="read"} 1', 's3_bytes{direction="in"} 2', "s3_retries 4", "s3_failures 5"],
     ...["reconcile_passes 1", "under_replicated 2", "reconcile_seconds 3", "trim_refused 0", "drain_lacking 0"],
     ...["scrub_passes 4", "scrub_visited 5", "scrub_bytes 6", "unverified 7", "scrub_seconds_left 8", "stored_bytes 9"],
+    ...["scrub_age_seconds 10", "scrub_due_seconds -11", "vanished 12"],
     ...["repair_sent_bytes 1", "rebalance_total 5", "rebalance_failure_total 1", "rebalance_noop_total 2"],
   ]) {
     expect(lines).toContain(`cask_${line}`);
