@@ -38,7 +38,7 @@ import { SegmentFile, SegmentSet } from "../../src/storage/segments/segment-set.
 import { Steps, systemError } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
-import { streamOf, stub } from "../support/fakes/stub.ts";
+import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
 
 /** On a volume of at least 1 GiB. */
 const STAGE_RESERVE_BYTES = 64 * 2 ** 20;
@@ -472,8 +472,8 @@ describe("on S3", () => {
   test("a prefix is taken over after two minutes, and released once", async () => {
     await expect(leasing(100_000).owner.take()).rejects.toThrow(/lease 100 s ago.*start in 20 s/);
     const { steps, owner, clock } = leasing(120_000);
-    expect(await steps.of(() => owner.take())).toBe(`read ${READ} write ${WRITTEN} write`);
-    expect(steps.args["write"]).toEqual([["0123abcd"]]);
+    expect(await steps.of(() => owner.take())).toBe(`read ${READ} write ${WRITTEN}`);
+    expect(steps.args["write"]).toEqual([["old", "0123abcd"]]);
     expect(steps.args["put"]?.[3]).toEqual({ ifMatch: "e" });
     for (const expected of [`${READ} ${WRITTEN}`, ""]) expect(await steps.of(() => owner.release())).toBe(expected);
     expect(clock.pendingTimers).toBe(0);
@@ -492,6 +492,15 @@ describe("on S3", () => {
     steps.answer("put", put);
     expect(await assertAfter(0)).toBe(`${READ} ${WRITTEN}`);
     expect(await assertAfter(0)).toBe("");
+  });
+
+  test("an upload does not wait for a routine renewal that is slow", async () => {
+    const { steps, owner, clock } = leasing(120_000);
+    await owner.take();
+    await steps.of(() => clock.advance(30_000));
+    steps.answer("open", () => new Promise(() => undefined));
+    await clock.advance(31_000);
+    expect(await isPending(owner.assertOurs())).toBe(false);
   });
 
   test("a write of the lease counts only once a read has returned it", async () => {

@@ -113,6 +113,18 @@ describe.each(CONDITION_HABITS)("on a server whose habit with conditions is %s",
     await backend.close();
   });
 
+  test("a delayed write of a killed predecessor does not end the lease", async () => {
+    const killed = { ...SUCCESSOR, nonce: "killed" };
+    putRecord(killed);
+    await new StateFile(stateDir, "s3-claim.json").write(["killed"]);
+    const { backend, lost } = await open();
+    putRecord(killed);
+    await backend.probe();
+    expect(record().nonce).not.toBe("killed");
+    expect(lost).toEqual([]);
+    await backend.close();
+  });
+
   test("a delayed write of the process itself does not end its lease", async () => {
     const { backend, lost } = await open();
     const delayed = putRecord({ ...record(), renewed: "earlier" });

@@ -48,9 +48,12 @@ interface PendingWrite {
   readonly putTag: string;
   readonly begunMs: number;
   readonly replaced: S3Stat | undefined;
+  /** The server has acknowledged it, and a read has returned the write before it. */
+  readonly isTrusted?: boolean;
 }
 
 const NONCE_BYTES = 8;
+const FORMER_NONCES_MAX_COUNT = 100;
 
 /**
  * Ensures that one process uses a prefix: an object names the owner, which renews it regularly (docs/decisions/062).
@@ -65,6 +68,8 @@ export class S3Owner {
   private readonly options: S3OwnerOptions;
   private readonly nonce: string;
   private readonly conditions: Conditions;
+  /** Those of this process and of its dead predecessors, whose last write may yet arrive. */
+  private ownNonces: readonly string[] = [];
   private record: OwnerRecord | undefined;
   private pending: PendingWrite | undefined;
   /** When the last write began that a read has returned. */
@@ -92,15 +97,15 @@ export class S3Owner {
   async take(): Promise<void> {
     const { nonces, random, uuid } = this.options;
     const former = ((await nonces.read()) ?? []) as string[];
+    this.ownNonces = [...former, this.nonce];
     const found = await this.read();
-    this.assertFree(found, former);
-    await nonces.write([...former.slice(-100), this.nonce]);
+    this.assertFree(found);
+    await nonces.write(this.ownNonces.slice(-FORMER_NONCES_MAX_COUNT - 1));
     const store = found?.record.store ?? random.hex(STORE_BYTES);
     const record = { format: S3_FORMAT, store, uuid, nonce: this.nonce };
     await this.write(record, found);
-    await this.readBack((other) => this.assertFree(other, former));
+    await this.readBack((other) => this.assertFree(other));
     this.record = record;
-    await nonces.write([this.nonce]);
     this.schedule();
   }
 
@@ -113,7 +118,8 @@ export class S3Owner {
   /** Half of the lease's lifetime is left to the requests that begin now. */
   private get isFresh(): boolean {
     const { clock, timing } = this.options;
-    return clock.nowMs() - this.renewedMs < timing.ownerStaleMs / 2;
+    const renewedMs = this.pending?.isTrusted ? this.pending.begunMs : this.renewedMs;
+    return clock.nowMs() - renewedMs < timing.ownerStaleMs / 2;
   }
 
   /** Releases the lease, so that the next process can start immediately. */
@@ -157,7 +163,7 @@ export class S3Owner {
     throw damagedRecord(name);
   }
 
-  private assertFree(found: Found | null, former: readonly string[]): void {
+  private assertFree(found: Found | null): void {
     if (!found) return;
     const { record, stat } = found;
     const { uuid, layout, connection, timing } = this.options;
@@ -170,7 +176,7 @@ export class S3Owner {
           `CASK_UUID=${record.uuid}, or delete ${layout.owner}`,
       );
     }
-    if (record.nonce === null || former.includes(record.nonce)) return;
+    if (record.nonce === null || this.ownNonces.includes(record.nonce)) return;
     const ageMs = Math.max(0, connection.serverNowMs() - stat.modifiedMs);
     if (ageMs >= timing.ownerStaleMs) return;
     throw new CaskError(
@@ -184,7 +190,8 @@ export class S3Owner {
   /** A missing record names no other owner, so the lease is still ours. */
   private assertStillOurs(found: Found | null): void {
     if (!found) return;
-    if (found.record.uuid !== this.options.uuid || found.record.nonce !== this.nonce) throw this.lost(found);
+    const { uuid, nonce } = found.record;
+    if (uuid !== this.options.uuid || nonce === null || !this.ownNonces.includes(nonce)) throw this.lost(found);
   }
 
   /** Reads the record. If it is the pending write, that counts from now on. */
@@ -212,8 +219,11 @@ export class S3Owner {
     );
   }
 
-  /** Sends the record, on the condition that `before` is still there. Only a read shows whether it was stored. */
-  private async write(record: OwnerRecord, before: Found | null): Promise<void> {
+  /**
+   * Sends the record, on the condition that `before` is still there. Returns whether the server has acknowledged it, but only a
+   * read shows whether it was stored.
+   */
+  private async write(record: OwnerRecord, before: Found | null): Promise<boolean> {
     const { objects, layout, clock, random } = this.options;
     const renewed = new Date(clock.wallMs()).toISOString(); // for people: the time of the object in S3 counts
     const bytes = Buffer.from(`${JSON.stringify({ ...record, renewed }, null, 2)}\n`);
@@ -222,15 +232,17 @@ export class S3Owner {
     const put = async (form: ConditionForm) => {
       try {
         await objects.put(layout.owner, bytes, putTag, conditionOf(form, before));
+        return true;
       } catch (error) {
         if (!mayConcernCondition(error)) throw error;
         // A record that has changed is that of another process, or of an attempt of this write whose response was lost.
         const after = await this.find();
         if (after?.stat.generation === before?.stat.generation) throw new ConditionRefused(error);
+        return false;
       }
     };
     try {
-      await this.conditions.run(put);
+      return await this.conditions.run(put);
     } catch (error) {
       throw s3Failure(error, `writing ${layout.owner}`);
     }
@@ -258,7 +270,8 @@ export class S3Owner {
 
   /**
    * A routine renewal leaves it to the read of the next one to confirm its write, which saves a third of an idle node's
-   * requests. It does so only while the lease is fresh, because a caller of `assertOurs` may be waiting for it.
+   * requests. Until then it trusts the acknowledgement, or uploads would wait for that read. It does so only if the lease is
+   * fresh and the write before was stored, so a server that begins to drop writes costs one interval of the safety margin.
    */
   private async renewOnce(isRoutine: boolean): Promise<void> {
     if (!this.record || this.ended) throw this.lost();
@@ -266,9 +279,12 @@ export class S3Owner {
       const found = await this.read();
       this.assertStillOurs(found);
       const wasLastWriteStored = this.pending === undefined;
-      await this.write(this.record, found);
+      const isAcknowledged = await this.write(this.record, found);
       if (!found) this.options.onRecordMissing();
-      if (isRoutine && wasLastWriteStored && this.isFresh) return;
+      if (isRoutine && wasLastWriteStored && isAcknowledged && this.isFresh) {
+        this.pending &&= { ...this.pending, isTrusted: true };
+        return;
+      }
       await this.readBack((other) => this.assertStillOurs(other));
     } catch (error) {
       if (error instanceof CaskError && error.code === "ROOT_IN_USE") {
