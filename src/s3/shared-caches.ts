@@ -3,7 +3,7 @@
  * that needs credentials can't say `private`, as those of the other ports do (`http/transfer/shared-caches.ts`).
  */
 import type { ServerResponse } from "node:http";
-import { varyBy } from "../http/transfer/shared-caches.ts";
+import { varyBy, varyByCredentials } from "../http/transfer/shared-caches.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
 import type { S3Context } from "../serving/context.ts";
 import { ENCRYPTION } from "./attributes/encryption.ts";
@@ -27,12 +27,13 @@ export function guardFromSharedCaches({ access }: S3Context, { http }: S3Request
   else varyBy(response, "Authorization");
 }
 
-/** Lets nginx cache the download of an object that every anonymous client may read. */
+/** Lets nginx cache the download of an object that every anonymous client may read. A presigned URL has a cache entry of its own. */
 export function shareIfPublic(
-  { context, request, response }: S3Exchange,
+  { context, request, response, signature }: S3Exchange,
   { bucket, name, details }: ObjectVersion,
 ): void {
   if (!response.hasHeader(NGINX_LIFETIME) || request.query.has("versionId")) return;
   const object = { bucket, scope: name, file: details };
   if (context.access.isPublicObject(request.http, object)) response.removeHeader(NGINX_LIFETIME);
+  else if (signature === null) varyByCredentials(request.http, response);
 }

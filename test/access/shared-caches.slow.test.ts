@@ -85,6 +85,7 @@ async function startNginx(servers: string): Promise<ChildProcess> {
       proxy_cache_path cache keys_zone=all:1m;
       proxy_cache all;
       proxy_cache_valid any 10m;
+      proxy_cache_revalidate on;
       proxy_http_version 1.1;
       proxy_set_header Host $http_host;
       add_header X-Cache $upstream_cache_status always;
@@ -108,8 +109,8 @@ async function expectHit(url: string, path: string): Promise<void> {
 
   async function logIn(): Promise<Headers> {
     const body = `${new URLSearchParams(BOSS)}`;
-    const { headers } = await sendRaw(direct.main, { method: "POST", path: "/login/", body });
-    return { cookie: String(headers["set-cookie"]).split(";")[0] as string };
+    const { headers } = await sendRaw(cached.main, { method: "POST", path: "/login/", body });
+    return { cookie: String(headers["set-cookie"]).split(";")[0] as string, "sec-fetch-dest": "document" };
   }
 
   test("shares no response of any route of its main port, whatever the credentials", async () => {
@@ -189,6 +190,33 @@ async function expectHit(url: string, path: string): Promise<void> {
       ["main", "/files/linked/a"],
     ] as const) {
       expect((await get(cached[port], path, { referer: "https://shop.example/" })).status).toBe(200);
+      await expectRefusal(port, path);
+    }
+  });
+
+  test("lets no client renew the entry of an object that is no longer public", async () => {
+    const referer = { referer: "https://shop.example/" };
+    const allow = (more: object) => {
+      const Statement = [
+        { Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::closing/*", ...more },
+      ];
+      return putObject("/closing?policy", {}, JSON.stringify({ Version: "2012-10-17", Statement }));
+    };
+    await putObject("/closing", {}, "");
+    await allow({});
+    const cases = [
+      { port: "main", path: "/files/closing/a?1", headers: BEARER },
+      { port: "main", path: "/files/closing/a?2", headers: await logIn() },
+      { port: "main", path: "/files/closing/a?3", headers: referer },
+      { port: "s3", path: "/closing/a", headers: referer },
+    ] as const;
+    await putObject("/closing/a", { "cache-control": "max-age=2" });
+    for (const { port, path } of cases) expect((await get(cached[port], path)).status).toBe(200);
+    await allow({ Condition: { StringLike: { "aws:Referer": "https://shop.example/*" } } });
+    for (const { port, path, headers } of cases) {
+      await until("the entry is revalidated", async () => {
+        return (await get(cached[port], path, headers)).headers["x-cache"] === "REVALIDATED";
+      });
       await expectRefusal(port, path);
     }
   });

@@ -10,7 +10,7 @@ import { httpDate, parseDate } from "../../http/transfer/dates.ts";
 import { checkNow, expectedBy } from "../../http/transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal, type Headers, STALE, serveContent } from "../../http/transfer/serve-content.ts";
-import { privateCacheControl, varyBy } from "../../http/transfer/shared-caches.ts";
+import { privateCacheControl, varyByCredentials } from "../../http/transfer/shared-caches.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { COCKATIEL_BUCKET, etagOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import { noSuchObject } from "../../objects/lookup.ts";
@@ -147,13 +147,15 @@ export function sendObject(
 ): Promise<void> {
   if (req.method === "GET") context.accessTimes.note([version, ...needed]);
   // No cache knows the login cookie, so the browser's own must not show the object after a logout.
-  const own = loginCookie(req) === undefined ? more : { ...more, "cache-control": "private, no-cache" };
+  const isLoggedIn = loginCookie(req) !== undefined;
+  const own = isLoggedIn ? { ...more, "cache-control": "private, no-cache" } : more;
   const content = context.objects.content(version);
   const headers = headersOf(version, own);
   const cacheControl = headers["cache-control"] as string;
-  if (cacheControl !== REVALIDATED && !isPublic()) headers["cache-control"] = privateCacheControl(cacheControl);
-  // For a proxy that keeps objects for a moment whatever their `Cache-Control` says, as that in the manual does.
-  if (req.headers.authorization !== undefined) varyBy(res, "authorization");
+  if (!isPublic()) {
+    if (cacheControl !== REVALIDATED) headers["cache-control"] = privateCacheControl(cacheControl);
+    varyByCredentials(req, res, isLoggedIn);
+  }
   const stallMs = context.writeTimeoutMs;
   const nowMs = context.clock.wallMs();
   return serveContent(req, res, { content, headers, stallMs, nowMs });
@@ -218,8 +220,14 @@ async function undelete({ context, req, res }: ObjectExchange, { bucket, name }:
   await checkNow(context.objects, { bucket, name }, req.headers);
   const deleted = await admitRestoring({ context, req }, await context.objects.findDeleted(bucket, name));
   const to = { bucket, name, expected: "absent", uploader: context.access.keyFor(req)?.name };
-  if (isCopiedWhole(context, deleted)) answerStored(res, await context.objects.copy(deleted, to, signal));
-  else answerStored(res, { version: await restoreInParts(context, deleted, signal, to), isNew: true });
+  try {
+    if (isCopiedWhole(context, deleted)) answerStored(res, await context.objects.copy(deleted, to, signal));
+    else answerStored(res, { version: await restoreInParts(context, deleted, signal, to), isNew: true });
+  } catch (error) {
+    // If another request has removed the delete marker meanwhile, nothing is deleted any more, which is a 404.
+    if (hasCode(error, "PRECONDITION_FAILED")) await context.objects.findDeleted(bucket, name);
+    throw error;
+  }
 }
 
 /** `POST /files/<bucket>/<name>?restore=<version_id>` stores an earlier version again. */

@@ -5,7 +5,7 @@
  * But nginx does not follow that rule, and no cache knows cask's other credentials: the login cookie, the cluster secret
  * and a presigned URL. So each response says for itself who may reuse it.
  */
-import type { ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 
 /** The directives that let a shared cache reuse a response without asking again, or that hide only some of its fields. */
 const FOR_SHARED_CACHES = /^(public$|s-maxage=|private=)/i;
@@ -26,4 +26,18 @@ export function privateCacheControl(cacheControl: string): string {
 export function varyBy(res: ServerResponse, header: string): void {
   const before = res.getHeader("vary");
   res.setHeader("vary", before === undefined ? header : `${before}, ${header}`);
+}
+
+/**
+ * Call it for a download that not everybody may have. A cache may still hold the object from the time when it was public, and
+ * revalidate that entry with this client's credentials. nginx then renews it for everybody, whatever `Cache-Control` the 304 has.
+ * With `Vary`, it does so only for requests with the same credentials. Those of an anonymous client are what a policy can test.
+ */
+export function varyByCredentials(
+  { headers }: Pick<IncomingMessage, "headers">,
+  res: ServerResponse,
+  isLoggedIn = false,
+): void {
+  if (isLoggedIn) varyBy(res, "Cookie");
+  else varyBy(res, headers.authorization === undefined ? "Referer, User-Agent" : "Authorization");
 }

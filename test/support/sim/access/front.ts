@@ -62,6 +62,7 @@ export function openFront(node: NamesNode, { random }: World) {
     const res = {
       req,
       once: () => res,
+      getHeader: () => undefined,
       setHeader: () => res,
       writeHead: (_status: number, given: Headers) => Object.assign(answer.headers, given) && res,
       end: (body = "") => Object.assign(answer, { body }),
