@@ -142,8 +142,13 @@ spec:
             - { containerPort: 7946, protocol: UDP }
           env:
             {{- /* Helm 4 refuses a variable that is listed twice, so one that a later entry replaces is left out. */}}
+            {{- /* It must stay if that entry or an earlier one refers to it. */}}
             {{- $extra := dict }}
-            {{- range .Values.extraEnv }}{{ $_ := set $extra .name true }}{{ end }}
+            {{- $valuesSoFar := "" }}
+            {{- range .Values.extraEnv }}
+            {{- $valuesSoFar = print $valuesSoFar " " .value }}
+            {{- if not (contains (printf "$(%s)" .name) $valuesSoFar) }}{{ $_ := set $extra .name true }}{{ end }}
+            {{- end }}
             {{- $replaced := concat (keys $env) (keys $extra) }}
             {{- /* Other entries refer to these two, so they get another name instead. */}}
             {{- $podName := ternary "CHART_POD_NAME" "CASK_UUID" (has "CASK_UUID" $replaced) }}

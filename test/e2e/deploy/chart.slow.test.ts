@@ -231,3 +231,9 @@ const ALL = {
   expect(env).not.toContain("1GB");
   expect(env).toMatch(/name: CHART_POD_IP\n.*\$\(CHART_POD_IP\)/s);
 });
+
+(hasHelm ? test : test.skip)("defines a variable first if the value that replaces it refers to it", () => {
+  const extraEnv = ["CASK_UUID", "CASK_BASE_URL"].map((name) => ({ name, value: `eu-$(${name})` }));
+  const rendered = helm("template store", { nodes: 3, extraEnv });
+  for (const { name } of extraEnv) expect(rendered).toMatch(new RegExp(`- name: ${name}\\b.*eu-\\$\\(${name}\\)`, "s"));
+});
