@@ -185,7 +185,8 @@ type ObjectPart = Pick<Form, "filename" | "type"> & { readonly file: Readable };
 
 /**
  * `onFile` gets the file named `file`. Any other file fails the form, because a success would tell the client that it is
- * stored too. A browser sends a file input without a choice as a file with neither a name nor bytes, which does not count.
+ * stored too. A part without a file name is no file, unless it has bytes for the field `file`: a browser sends a file input without
+ * a choice like that, and the parser takes any field of the type application/octet-stream for a file.
  */
 function openParser(headers: IncomingHttpHeaders, onFile: (part: ObjectPart) => void, isFile?: IsFile): BusboyInstance {
   const parser = newParser(headers, isFile);
@@ -201,8 +202,9 @@ function openParser(headers: IncomingHttpHeaders, onFile: (part: ObjectPart) => 
       return;
     }
     const refuse = () => parser.destroy(furtherFile(name));
-    file.on("data", refuse);
     if (filename !== "") refuse();
+    else if (name === "file") file.on("data", refuse);
+    else file.resume();
   });
 }
 

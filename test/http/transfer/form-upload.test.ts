@@ -92,6 +92,11 @@ describe.each([
     expect((await fileOf(form([unused, part(FILE, bytes), unused, END]))).equals(bytes)).toBe(true);
   });
 
+  test("may have a binary field that is no file", async () => {
+    const note = part('name="note"', "a note", BINARY);
+    expect((await fileOf(form([note, part(FILE, bytes), note, END]))).equals(bytes)).toBe(true);
+  });
+
   test.each([
     ["has no file", [part('name="file"', bytes, ""), END], "no file in the field"],
     ["has a file under another name", [part('name="other"; filename="a"', bytes), END], 'a file in the field "other"'],
