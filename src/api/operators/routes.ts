@@ -153,6 +153,7 @@ async function drain(context: OperatorContext, req: Request, res: Response): Pro
   const given = await operation(context, req, res);
   // A request that was meant to cancel, or to drain another node, must not drain this one.
   assertKnown("field", Object.keys(given), ["secret", "cancel", "waited_ms"]);
+  refuseInQuery(req, "cancel");
   const cancel = String(given["cancel"] ?? "false");
   if (cancel !== "true" && cancel !== "false") throw new CaskError("BAD_REQUEST", "cancel: expected true or false");
   const waitedMs = parseWaitedMs(given["waited_ms"]);
@@ -194,10 +195,17 @@ async function switchWorker(context: OperatorContext, req: Request, res: Respons
 /** Applies the placement `table` from an earlier GET response. Only a request without any document makes the next table. */
 async function changeTable(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
+  refuseInQuery(req, "table");
   const isEmpty = Object.keys(given).every((name) => name === "secret");
   const table = await context.coordinator.change(isEmpty ? null : parseTable(tableIn(given)));
   const id = idOf(table);
   answerForm(req, res, { text: `placement table ${id} is in use, and other nodes fetch it now`, json: { id } });
+}
+
+/** Without this field the request does something else, so it must not be overlooked in the wrong place. */
+function refuseInQuery(req: Request, field: string): void {
+  if (req.query[field] === undefined) return;
+  throw new CaskError("BAD_REQUEST", `send ${field} in the body, not in the URL. Nothing was changed`);
 }
 
 function tableIn(document: Record<string, unknown>): unknown {
