@@ -177,7 +177,9 @@ describe("on one node", () => {
     await nodes.loseWithoutTrace(key, deleted.key);
     const { cask } = nodes;
     const send = cask.requests.send.bind(cask.requests);
-    cask.requests.send = (path, request) => send(path.replace("/blobs/missing/", "/no-such-route/"), request);
+    // Such a node answers as it does for a missing blob.
+    const fetch = async () => Response.json({ error: { code: "NOT_FOUND", message: "no route" } }, { status: 404 });
+    cask.requests.send = (path, request) => send(path, path === "/blobs/missing/" ? { ...request, fetch } : request);
     const result = await backUp({ cask, target: openTarget(target, {}), bytesPerSecond: 1e9, onProblem: jest.fn() });
     expect(result).toMatchObject({ blobs: 3, problems: 0 });
   });
