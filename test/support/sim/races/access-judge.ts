@@ -110,7 +110,7 @@ export class AccessJudge {
     let overlappingCount = 0;
     for (const operation of script.others) {
       if (!hasFirstEnded) overlappingCount++;
-      others.push(await this.insist(stage.hosts.b, operation, fixture));
+      others.push(await this.insist(stage, operation, fixture));
     }
     const successes = [await first, ...others];
     restoreSpeed();
@@ -154,21 +154,25 @@ export class AccessJudge {
   }
 
   /** An attempt that got 503 may have taken effect, and the next one may then fail because of it. */
-  private async insist(host: Host, operation: ClientOperation, fixture: Fixture): Promise<Success> {
+  private async insist({ hosts }: Stage, operation: ClientOperation, fixture: Fixture): Promise<Success> {
     const { clock } = this.site;
+    const host = hosts.b;
     const endMs = clock.nowMs() + INSIST_MS;
     for (let attempt = 1; clock.nowMs() < endMs; attempt++) {
       const success = await this.send(host, operation, fixture, "b");
       if (success !== undefined) return success || attempt === 1 ? success : undefined;
       await clock.sleep(RETRY_MS);
     }
+    // Only the crashed node knows whether it has completed the upload, so nobody may abort that, or delete its bucket.
+    const isCompletionUnknown = !hosts.a.run && /complete/i.test(this.script.first.name);
+    if (isCompletionUnknown && /abort|delete-?bucket/i.test(operation.name)) return undefined;
     throw new Violation(`${operation.name} in ${fixture.bucket} gets only 503 through ${host.uuid}`);
   }
 
   private async send(host: Host, operation: ClientOperation, fixture: Fixture, side: "a" | "b"): Promise<Success> {
     const answer = await this.site.send(host, operation.request(fixture, side));
     const summary = `${operation.name} in ${fixture.bucket} through ${host.uuid}: ${answer.status} ${answer.code}`;
-    this.site.cluster.say(summary);
+    this.site.cluster.say(isUnavailable(answer) ? `${summary} ${answer.body}` : summary);
     if (answer.status === 500) throw new Violation(`${summary} ${answer.body}`);
     return isUnavailable(answer) ? undefined : answer.status < 400;
   }
