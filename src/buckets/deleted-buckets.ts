@@ -59,7 +59,15 @@ export class DeletedBuckets {
     // A restored version keeps its id, and the id of an expiry's delete marker has no time.
     const storedMs =
       version.publication.restoreReadingsMs?.[0] ?? (version.id < idAt(1) ? version.publication.atMs : 0);
-    return this.named(version.bucket).find(({ id }) => version.id < id && idAt(storedMs) < id);
+    const follows = version.kind === "object" ? version.details.follows : undefined;
+    const wasStoredBefore = ({ id }: DeletedBucket) =>
+      (version.id < id && idAt(storedMs) < id) || (follows !== undefined && follows < id);
+    return this.named(version.bucket).find(wasStoredBefore);
+  }
+
+  /** Whether there is a deletion that an upload with this `follows` has not seen. */
+  hasUnseen(name: string, follows: string | undefined): boolean {
+    return follows !== undefined && follows < (this.lastId(name) ?? "");
   }
 
   /** Identifies the last deletion of a bucket with this name, if one is known. */

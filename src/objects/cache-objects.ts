@@ -68,7 +68,13 @@ export class CacheObjects {
     if (replicator.staleReads === "never") await replicator.read(() => undefined);
     if (isOnce && (await this.find(bucket, name))) throw exists();
     const onReceived = (received: NewVersion) => objects.buckets.checkQuota(received, received.sizeBytes);
-    const upload = { id: metastore.newId(), object, history: {}, onReceived };
+    const upload = {
+      id: metastore.newId(),
+      object,
+      history: {},
+      onReceived,
+      follows: objects.uploads.followed(bucket),
+    };
     const { row } = await objects.uploads.store(upload, { ...body, quorum: 1 }, signal);
     if (isOnce) await this.publishOnce(row);
     else await this.publish(row);

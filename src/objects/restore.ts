@@ -87,7 +87,8 @@ export async function restoreVersion(
   const { whole, upload: bytes } = wholeOf(object, body, options);
   const isVersioned = reserved.isUnversioned ? undefined : (placement.isVersioned ?? false);
   const history = { isVersioned, ...importedFieldsOf(placement) };
-  const upload = { id: reserved.id, object: { ...whole, nonce: reserved.nonce }, history };
+  const follows = objects.uploads.followed(object.bucket);
+  const upload = { id: reserved.id, object: { ...whole, nonce: reserved.nonce }, history, follows };
   const { row } = await objects.uploads.store(upload, { ...bytes, requested: options.requested }, signal);
   await covered(object, options, () => placer.publish(placement, async () => row));
 }
@@ -194,7 +195,7 @@ function publisherAt(placement: Placement, { acl }: Restorable, { objects, place
         name,
         expiresMs,
         sizeBytes,
-        details: encodeDetails({ ...details, acl, inherits: undefined, follows: undefined }),
+        details: encodeDetails({ ...details, acl, inherits: undefined }),
       };
     });
 }

@@ -275,7 +275,7 @@ export class Uploads {
       );
     }
     const name = typeof object.name === "string" ? object.name : object.name(sentSha1);
-    if (history) return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history };
+    if (history) return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history, follows };
     const settings = buckets.history(object.bucket);
     const ofBucket = { isVersioned: isVersioned(settings), retention: defaultRetention(settings, modifiedMs) };
     const deletion = name === object.name ? metastore.table.knownDeletion(object.bucket, name) : undefined; // generated keys are new

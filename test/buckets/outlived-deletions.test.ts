@@ -2,7 +2,10 @@ import { accessSettingsOf } from "../../src/buckets/restrictions.ts";
 import type { BucketSettings } from "../../src/buckets/settings.ts";
 import { POLICY } from "../../src/buckets/settings-records.ts";
 import { settingsOfPolicy } from "../../src/iam/policy/bucket-policy.ts";
+import { etagOf } from "../../src/metadata/object-version.ts";
+import { restoreVersion } from "../../src/objects/restore.ts";
 import { allow, deny, forEverybody } from "../support/access/policies.ts";
+import { streamOf, stub } from "../support/fakes/stub.ts";
 import { bodyOf, OBJECT, type ObjectNode, openObjectNodes } from "../support/metadata/object-nodes.ts";
 
 const DENIAL = deny("GetObject", "docs/secret/*");
@@ -19,6 +22,8 @@ const PROTECTIONS = {
   publicAccessBlock: BLOCK,
   ownership: "BucketOwnerEnforced",
 } as const;
+
+const UNVERSIONED = { versioning: undefined, objectLock: undefined };
 
 const policyOf = (...statements: object[]) => settingsOfPolicy(forEverybody(...statements), "docs");
 const settingsAt = (node: ObjectNode) => node.objects.buckets.settings("docs");
@@ -41,10 +46,7 @@ async function openBucket(more: Partial<BucketSettings> = {}) {
 
 /** Node b stores the deletion, and crashes before any peer has it. The bucket then gets an object. */
 async function openWithLateDeletion() {
-  const nodes = await openBucket();
-  await nodes.partition();
-  await nodes.finish(nodes.b.objects.buckets.remove("docs"));
-  await nodes.clock.advance(60_000);
+  const nodes = await openBeforeLateDeletion();
   await nodes.finish(nodes.a.put("confidential"));
   return nodes;
 }
@@ -58,6 +60,15 @@ async function openWithLateObject() {
   const { row } = await finish(b.objects.uploads.store(upload, bodyOf("confidential")));
   await finish(b.metastore.write("publish", row.id));
   await finish(a.objects.bucketRequests.remove("docs"));
+  return nodes;
+}
+
+/** Node b has stored the deletion, and no peer has it yet. */
+async function openBeforeLateDeletion(more: Partial<BucketSettings> = {}) {
+  const nodes = await openBucket(more);
+  await nodes.partition();
+  await nodes.finish(nodes.b.objects.buckets.remove("docs"));
+  await nodes.clock.advance(60_000);
   return nodes;
 }
 
@@ -155,4 +166,53 @@ test("an upload is not published if its node hears of the deletion after the upl
   const { row } = await finish(b.objects.uploads.store(upload, bodyOf("late")));
   await reunite();
   expect(await finish(b.metastore.write("publish", row.id))).toBeNull();
+});
+
+test("a bucket whose only object has expired stays deleted", async () => {
+  const { a, b, clock, reunite, finish } = await openBucket(UNVERSIONED);
+  await finish(a.put("short-lived", { expiresMs: clock.wallMs() + 1_000 }));
+  await clock.advance(60_000);
+  await reunite();
+  await finish(a.objects.bucketRequests.remove("docs"));
+  await reunite();
+  expect(b.objects.buckets.deleted.outlivedNames()).toEqual([]);
+  expect(effectsAt(b)).toEqual([]);
+});
+
+describe("before a late deletion arrives", () => {
+  test("a multipart upload begins, and can't be completed afterwards", async () => {
+    const { a, reunite, finish } = await openBeforeLateDeletion();
+    const id = await finish(a.multipart.begin(OBJECT));
+    const part = await finish(a.multipart.putPart({ id, number: 1 }, bodyOf("confidential")));
+    await reunite();
+    const parts = [{ number: 1, etag: etagOf(part) }];
+    const completing = a.multipart.complete({ id, parts, expected: undefined, check: async () => undefined });
+    await expect(finish(completing)).rejects.toThrow("the bucket was deleted during the upload");
+    expect(a.current()).toBeNull();
+  });
+
+  test.each([
+    ["an object", undefined],
+    ["a multipart object", ""],
+  ])("%s is restored with its former id, and keeps the restrictions", async (_kind, sha1) => {
+    const { a, b, clock, reunite, finish } = await openBeforeLateDeletion();
+    const body = { take: () => streamOf(Buffer.from("x")), end: async () => undefined };
+    const saved = { id: a.metastore.newId(), shownMs: clock.wallMs(), isVersioned: true };
+    const { signal } = new AbortController();
+    await finish(
+      restoreVersion({ ...OBJECT, sha1, partBytes: [1], modifiedMs: 5 }, saved, body, stub({ ...a, signal })),
+    );
+    await reunite();
+    expect(await b.textOf(b.current())).toBe("x");
+    expect(effectsAt(b)).toEqual(["Deny"]);
+  });
+
+  test("an object is stored and deleted, and belongs to the history of the deleted bucket", async () => {
+    const { a, b, reunite, finish } = await openBeforeLateDeletion(UNVERSIONED);
+    await finish(a.put("confidential"));
+    await finish(a.objects.remove("docs", "a"));
+    await reunite();
+    const deleted = await finish(b.objects.findDeleted("docs", "a"));
+    expect(b.objects.buckets.deleted.ownerOf(deleted)?.settings.policy).toContain("Deny");
+  });
 });

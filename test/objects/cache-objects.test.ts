@@ -17,7 +17,10 @@ function setUp(others: ReadonlyArray<readonly string[] | null> = []) {
   const objects = {
     find: jest.fn(async () => version("elsewhere")),
     findUnguarded: jest.fn((): ObjectVersion | null => null),
-    uploads: { store: async ({ id, file }: { id: string; file: object }) => ({ row: { ...file, id } }) },
+    uploads: {
+      followed: () => "",
+      store: async ({ id, file }: { id: string; file: object }) => ({ row: { ...file, id } }),
+    },
   };
   const replicator = { write: async () => undefined, decide: jest.fn(async () => undefined as unknown) };
   const written: string[] = [];

@@ -22,7 +22,7 @@ import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { collection, json, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { detailsOf, encodeOrder } from "./codec.ts";
-import { ID_TIME_CHARS } from "./order.ts";
+import { ID_TIME_CHARS, timeOfId } from "./order.ts";
 import { encodeRecord, readRecord } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { LIVE, type NewVersion, NONCURRENT } from "./stored-row.ts";
@@ -93,7 +93,7 @@ export function dueMark(db: SqliteFile, { bucket, name }: ObjectLocation): NewVe
 function markFor(db: SqliteFile, bucket: string, name?: string): NewVersion | undefined {
   const last = deletionsOf(db, bucket).at(-1);
   if (!last) return undefined;
-  const follows = earliestFollowed(db, bucket, name);
+  const follows = earliestFollowed(db, bucket, name, timeOfId(last.id));
   if (follows === undefined || follows >= last.id) return undefined;
   const key = markKeyOf(bucket, last.id);
   if (readRecord(db, MARKS, key).state !== "absent") return undefined;
@@ -102,14 +102,18 @@ function markFor(db: SqliteFile, bucket: string, name?: string): NewVersion | un
   return encodeRecord(id, MARKS.prefix + key, { follows }, { order: encodeOrder({ baseMs: 0, baseId: id, step: 0 }) });
 }
 
-/** Returns the least `follows` among the current and noncurrent versions of a bucket, or of one of its objects. */
-function earliestFollowed(db: SqliteFile, bucket: string, name: string | undefined): string | undefined {
+/**
+ * Returns the least `follows` among the current and noncurrent versions of a bucket, or of one of its objects. An object that had
+ * expired by the time of the deletion did not stand in its way, although its row may still be there.
+ */
+function earliestFollowed(db: SqliteFile, bucket: string, name: string | undefined, deletedMs: number) {
   const where = name === undefined ? "bucket = ?" : "bucket = ? AND name = ?";
   const limit = name === undefined ? OF_BUCKET_MAX_COUNT : OF_OBJECT_MAX_COUNT;
   const place = name === undefined ? [bucket] : [bucket, name];
   const rowsIn = (index: string, state: number) =>
-    `SELECT * FROM (SELECT details FROM versions INDEXED BY ${index} WHERE state = ${state} AND ${where} LIMIT ${limit})`;
+    `SELECT * FROM (SELECT details, state, expires_ms FROM versions INDEXED BY ${index} WHERE state = ${state} AND ${where} LIMIT ${limit})`;
   const sql = `SELECT min(CASE WHEN json_valid(details) THEN details ->> '$.follows' END) AS follows
-    FROM (${rowsIn("live", LIVE)} UNION ALL ${rowsIn("kept", NONCURRENT)})`;
-  return db.get<{ follows: string | null }>(sql, ...place, ...place)?.follows ?? undefined;
+    FROM (${rowsIn("live", LIVE)} UNION ALL ${rowsIn("kept", NONCURRENT)})
+    WHERE state = ${NONCURRENT} OR expires_ms IS NULL OR expires_ms > ?`;
+  return db.get<{ follows: string | null }>(sql, ...place, ...place, deletedMs)?.follows ?? undefined;
 }

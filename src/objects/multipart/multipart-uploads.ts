@@ -135,7 +135,9 @@ export class MultipartUploads {
     if (encrypted) await objects.keySelector.assertShared(encrypted);
     const encryption = encrypted ?? (await objects.keySelector.choose(bucket, requested))?.label;
     const id = reservedId ?? metastore.newId();
-    const details: ObjectDetails = { ...object, parts: [], sha1: "", encryption, modifiedMs: metastore.clock.wallMs() };
+    const modifiedMs = metastore.clock.wallMs();
+    const follows = objects.uploads.followed(bucket);
+    const details: ObjectDetails = { ...object, parts: [], sha1: "", encryption, modifiedMs, follows };
     const version = encodeUnfinishedUpload({ id, bucket, name }, details);
     const store = async () => {
       await metastore.write("begin", version);
@@ -323,7 +325,10 @@ export class MultipartUploads {
     { silent }: Known,
   ): Promise<boolean> {
     const { metastore, objects, random } = this.options;
-    const follows = objects.uploads.followed(upload.bucket);
+    // A deletion aborts the uploads that it knows. This one may have begun while the deleting node was down.
+    const follows = upload.details.follows ?? objects.uploads.followed(upload.bucket);
+    if (objects.buckets.deleted.hasUnseen(upload.bucket, follows))
+      throw new CaskError("NOT_FOUND", "the bucket was deleted during the upload: begin a new upload");
     // Clients send their SSE-C key with this request only if it has checksums.
     const { key } = hasCustomerKey(upload) && !customerKey ? {} : this.encrypting(upload, { customerKey, isEncrypted });
     const known = new Map<number, ObjectVersion>();
