@@ -113,7 +113,7 @@ describe.each(CONDITION_HABITS)("on a server whose habit with conditions is %s",
     await backend.close();
   });
 
-  test("a delayed write of a killed predecessor does not end the lease", async () => {
+  test("one delayed write of a killed predecessor does not end the lease, but a second one does", async () => {
     const killed = { ...SUCCESSOR, nonce: "killed" };
     putRecord(killed);
     await new StateFile(stateDir, "s3-claim.json").write(["killed"]);
@@ -122,6 +122,8 @@ describe.each(CONDITION_HABITS)("on a server whose habit with conditions is %s",
     await backend.probe();
     expect(record().nonce).not.toBe("killed");
     expect(lost).toEqual([]);
+    putRecord(killed); // So it is alive, and the state folder was copied.
+    await expect(backend.probe()).rejects.toMatchObject({ code: "ROOT_IN_USE" });
     await backend.close();
   });
 

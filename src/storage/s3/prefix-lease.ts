@@ -118,8 +118,8 @@ export class S3Owner {
   /** Half of the lease's lifetime is left to the requests that begin now. */
   private get isFresh(): boolean {
     const { clock, timing } = this.options;
-    const renewedMs = this.pending?.isTrusted ? this.pending.begunMs : this.renewedMs;
-    return clock.nowMs() - renewedMs < timing.ownerStaleMs / 2;
+    const trustedMs = this.pending?.isTrusted ? timing.ownerRenewMs : 0;
+    return clock.nowMs() - this.renewedMs < timing.ownerStaleMs / 2 + trustedMs;
   }
 
   /** Releases the lease, so that the next process can start immediately. */
@@ -192,6 +192,8 @@ export class S3Owner {
     if (!found) return;
     const { uuid, nonce } = found.record;
     if (uuid !== this.options.uuid || nonce === null || !this.ownNonces.includes(nonce)) throw this.lost(found);
+    // A dead process leaves one write at most. If its nonce comes again, it is alive, and this state folder is a copy of its own.
+    if (nonce !== this.nonce) this.ownNonces = this.ownNonces.filter((each) => each !== nonce);
   }
 
   /** Reads the record. If it is the pending write, that counts from now on. */
