@@ -147,14 +147,14 @@ export function sendObject(
 ): Promise<void> {
   if (req.method === "GET") context.accessTimes.note([version, ...needed]);
   // No cache knows the login cookie, so the browser's own must not show the object after a logout.
-  const isLoggedIn = loginCookie(req) !== undefined;
-  const own = isLoggedIn ? { ...more, "cache-control": "private, no-cache" } : more;
+  const hasLoginCookie = loginCookie(req) !== undefined;
+  const own = hasLoginCookie ? { ...more, "cache-control": "private, no-cache" } : more;
   const content = context.objects.content(version);
   const headers = headersOf(version, own);
   const cacheControl = headers["cache-control"] as string;
   if (!isPublic()) {
     if (cacheControl !== REVALIDATED) headers["cache-control"] = privateCacheControl(cacheControl);
-    varyByCredentials(req, res, isLoggedIn);
+    varyByCredentials(req, res, hasLoginCookie);
   }
   const stallMs = context.writeTimeoutMs;
   const nowMs = context.clock.wallMs();

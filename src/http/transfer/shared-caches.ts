@@ -36,8 +36,8 @@ export function varyBy(res: ServerResponse, header: string): void {
 export function varyByCredentials(
   { headers }: Pick<IncomingMessage, "headers">,
   res: ServerResponse,
-  isLoggedIn = false,
+  hasLoginCookie = false,
 ): void {
-  if (isLoggedIn) varyBy(res, "Cookie");
-  else varyBy(res, headers.authorization === undefined ? "Referer, User-Agent" : "Authorization");
+  if (hasLoginCookie) varyBy(res, "Cookie");
+  varyBy(res, headers.authorization === undefined ? "Referer, User-Agent" : "Authorization");
 }
