@@ -153,7 +153,7 @@ async function drain(context: OperatorContext, req: Request, res: Response): Pro
   const given = await operation(context, req, res);
   // A request that was meant to cancel, or to drain another node, must not drain this one.
   assertKnown("field", Object.keys(given), ["secret", "cancel", "waited_ms"]);
-  refuseInQuery(req, "cancel");
+  for (const field of ["cancel", "uuid"]) refuseInQuery(req, field);
   const cancel = String(given["cancel"] ?? "false");
   if (cancel !== "true" && cancel !== "false") throw new CaskError("BAD_REQUEST", "cancel: expected true or false");
   const waitedMs = parseWaitedMs(given["waited_ms"]);
@@ -205,7 +205,7 @@ async function changeTable(context: OperatorContext, req: Request, res: Response
 /** Without this field the request does something else, so it must not be overlooked in the wrong place. */
 function refuseInQuery(req: Request, field: string): void {
   if (req.query[field] === undefined) return;
-  throw new CaskError("BAD_REQUEST", `send ${field} in the body, not in the URL. Nothing was changed`);
+  throw new CaskError("BAD_REQUEST", `the URL can't have ${field}, because only the body is read. Nothing was changed`);
 }
 
 function tableIn(document: Record<string, unknown>): unknown {

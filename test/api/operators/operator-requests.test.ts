@@ -326,8 +326,9 @@ test("the list of replicas has the owners, and what each node knows", async () =
 
 test.each([
   ["POST /drain/", { cancel: 1 }, "cancel: expected true or false"],
-  ["POST /drain/?cancel=true", {}, "send cancel in the body, not in the URL"],
-  ["POST /placement/?table=x", {}, "send table in the body, not in the URL"],
+  ["POST /drain/?cancel=true", {}, "the URL can't have cancel"],
+  ["POST /drain/?uuid=other", {}, "the URL can't have uuid"],
+  ["POST /placement/?table=x", {}, "the URL can't have table"],
   ["POST /drain/", { uuid: "another node" }, "the field uuid is not supported"],
   ["POST /files-found/", { buckets: "docs" }, "the field buckets is not supported"],
 ])("%s with %j is refused instead of doing its default", async (request, fields, message) => {
