@@ -56,6 +56,7 @@ export class AccessJudge {
   private readonly script: Script;
   private readonly newBucketName: () => string;
   private readonly serialOutcomes = new Map<Position, Outcome>();
+  private lastBody = "";
 
   constructor(site: Site, script: Script, newBucketName: () => string) {
     this.site = site;
@@ -164,13 +165,14 @@ export class AccessJudge {
       await clock.sleep(RETRY_MS);
     }
     // Only the crashed node knows whether it has completed the upload, so nobody may abort that, or delete its bucket.
-    const isCompletionUnknown = !hosts.a.run && /complete/i.test(this.script.first.name);
-    if (isCompletionUnknown && /abort|delete-?bucket/i.test(operation.name)) return undefined;
+    if (!hosts.a.run && this.lastBody.includes(`the upload may have been completed at http://${hosts.a.uuid}`))
+      return undefined;
     throw new Violation(`${operation.name} in ${fixture.bucket} gets only 503 through ${host.uuid}`);
   }
 
   private async send(host: Host, operation: ClientOperation, fixture: Fixture, side: "a" | "b"): Promise<Success> {
     const answer = await this.site.send(host, operation.request(fixture, side));
+    this.lastBody = answer.body;
     const summary = `${operation.name} in ${fixture.bucket} through ${host.uuid}: ${answer.status} ${answer.code}`;
     this.site.cluster.say(isUnavailable(answer) ? `${summary} ${answer.body}` : summary);
     if (answer.status === 500) throw new Violation(`${summary} ${answer.body}`);
