@@ -85,9 +85,30 @@ test("reads a truncated segment once, keeps what is left of it, and appends to i
   expect(await inspect(backend)).toEqual([]);
 });
 
-test("a read that finds a hole makes its segment suspect, although an upload has restored its size", async () => {
+test.each([0, 20])("an upload does not extend a truncated segment, which had %i more small ones", async (count) => {
+  const { disk, backend, afterPowerCut } = await setUp();
+  for (let i = 0; i < count; i++) await storeBlob(backend, bytesOf(500, 10 + i)); // these bring zeros ahead
+  disk.rot(FIRST, (bytes) => bytes.subarray(0, 700));
+  const { key } = await storeBlob(backend, bytesOf(500, 4));
+  expect(disk.bytesOf(FIRST)).toHaveLength(700);
+  expect(backend.hasSuspects).toBe(true);
+  const left = [keyOfBytes(BLOBS[0]!), key].sort();
+  expect(await listKeys(await afterPowerCut())).toEqual(left);
+});
+
+test("a truncated segment takes an upload if no other can be created, and is inspected all the same", async () => {
   const { disk, backend } = await setUp();
   disk.rot(FIRST, (bytes) => bytes.subarray(0, 64));
+  disk.beforeCall = ({ name }) => (name === "open" ? simError("ENOSPC", name, FOLDER) : undefined);
+  const { key } = await storeBlob(backend, bytesOf(500, 4));
+  disk.beforeCall = () => undefined;
+  await inspect(backend);
+  expect(await listKeys(backend)).toEqual([key]);
+});
+
+test("a read that finds a hole makes its segment suspect, although its size is right", async () => {
+  const { disk, backend } = await setUp();
+  disk.rot(FIRST, (bytes) => Buffer.from(bytes).fill(0, 64));
   const { key } = await storeBlob(backend, bytesOf(500, 4));
   await backend.get(KEYS[0]!);
   expect(backend.hasSuspects).toBe(true);

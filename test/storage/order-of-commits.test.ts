@@ -103,7 +103,7 @@ test("the file of a blob is durable before it gets its name, and before a former
 
 test("segments note a loss durably, and write a checkpoint when enough has changed", async () => {
   const { steps, options, handle } = setUp();
-  steps.answer("open", handle, handle, ENOENT, handle);
+  steps.answer("open", handle, handle, ENOENT, handle).answer("stat", { size: 1_000 });
   const segments = await Segments.open(
     stub({
       ...IDLE.segments,
@@ -118,13 +118,14 @@ test("segments note a loss durably, and write a checkpoint when enough has chang
   const ifDue = () => steps.of(() => segments.checkpointIfDue());
   const checkpoint = `open write write write sync close rename ${SYNCED}`;
   const syncsItself = process.platform === "linux";
-  const [first, appended] = ["write+stat+stat", "write+stat"].map((each) => (syncsItself ? each : `${each}+datasync`));
+  const written = syncsItself ? "write" : "write datasync";
+  const appended = `stat ${written}`;
   const opened = jest.spyOn(options.files, "open");
-  expect(await store()).toBe(`open write sync ${SYNCED} onCreated ${first}`);
+  expect(await store()).toBe(`open write sync ${SYNCED} onCreated ${written}`);
   expect(await ifDue()).toBe("");
   const [, flags] = opened.mock.calls[0] as unknown[];
   expect((Number(flags) & constants.O_DSYNC) !== 0).toBe(syncsItself);
-  expect([await store(), await ifDue()]).toEqual([appended, checkpoint]);
+  expect([await store(), await ifDue()]).toEqual([`stat+${appended}`, checkpoint]);
   expect(await steps.of(() => segments.noteLoss())).toBe(`open close ${SYNCED} ${checkpoint} unlink`);
   expect(await steps.of(() => segments.deleteAgain([]))).toBe("");
   expect(await steps.of(() => segments.deleteAgain([{ key: KEY, target: { segment: 2, offset: 64 } }]))).toBe(appended);

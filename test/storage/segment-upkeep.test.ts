@@ -164,7 +164,7 @@ test("a checkpoint removes the markers of dropped segments, except that of the h
 
 test("10,000 deletions with an unknown outcome are written again, once", async () => {
   const { disk, segments } = await withRecord();
-  disk.beforeCall = () => EIO;
+  disk.beforeCall = ({ name }) => (name.endsWith("stat") ? undefined : EIO);
   await expect(segments.deleteAgain(Array(10_001).fill({ key: KEY, target: PLACE }))).rejects.toThrow("EIO");
   const again = jest.spyOn(segments, "deleteAgain").mockResolvedValue();
   await segments.deleteLeftovers();

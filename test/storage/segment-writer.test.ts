@@ -38,7 +38,8 @@ function writerOn(
         calls.push("create");
         return stub({ handle, segment: { id: 1, endBytes: 64, salt: SegmentSalt.make(new SeededRandom(1)) } });
       },
-      isInPlace: async () => isInPlace,
+      sizeInPlace: async ({ segment }) => (isInPlace ? segment.endBytes : null),
+      onTruncated: () => void calls.push("truncated"),
       maxSegmentBytes,
       areWritesSynced,
       nowSeconds: () => 0,
@@ -71,10 +72,13 @@ test("a write that syncs itself gives up its segment when it fails", async () =>
   expect(on.calls.join(" ")).toBe("create write truncate sync close create write 1");
 });
 
-test("a segment that is out of place is cut only after its write has ended", async () => {
+test("a segment that is out of place takes no record, and no other takes its place", async () => {
   const on = disk();
-  await expect(writerOn(on, 1e9, true, false).append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
-  expect(on.calls.join(" ")).toBe("create write truncate sync close");
+  const writer = writerOn(on, 1e9, true, false);
+  await writer.beginSegment();
+  await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  expect(on.calls.join(" ")).toBe("create close");
 });
 
 test("waiting records share a sync up to 1 MiB, and a full segment is closed", async () => {

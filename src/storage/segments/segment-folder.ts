@@ -78,17 +78,17 @@ export class SegmentFolder {
     return { segment: new SegmentFile({ id, path, salt, endBytes: SEGMENT_HEADER_BYTES }), handle };
   }
 
-  /** False if the segment was deleted or its folder replaced: new records would be lost. */
-  async isInPlace({ segment, handle }: ActiveSegment): Promise<boolean> {
+  /** Returns the size of the file. Null if the segment was deleted or its folder replaced: new records would be lost. */
+  async sizeInPlace({ segment, handle }: ActiveSegment): Promise<number | null> {
     try {
       const [open, named] = await Promise.all([
         this.inodes.get(handle) ?? handle.stat(),
         this.files.stat(segment.path),
       ]);
       this.inodes.set(handle, open);
-      return open.ino === named.ino && open.dev === named.dev;
+      return open.ino === named.ino && open.dev === named.dev ? named.size : null;
     } catch (error) {
-      if (isAbsent(error)) return false;
+      if (isAbsent(error)) return null;
       throw error;
     }
   }

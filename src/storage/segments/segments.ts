@@ -99,7 +99,8 @@ export class Segments {
     this.writer = new SegmentWriter(
       {
         create: () => this.create(),
-        isInPlace: (active) => this.folder.isInPlace(active),
+        sizeInPlace: (active) => this.folder.sizeInPlace(active),
+        onTruncated: (segment) => this.inspection.suspect(segment),
         areWritesSynced: SYNCING_FLAG !== 0,
         maxSegmentBytes: options.maxSegmentBytes,
         nowSeconds: () => Math.floor(options.clock.wallMs() / 1_000),
@@ -241,7 +242,7 @@ export class Segments {
 
   private async isFileInPlace(segment: SegmentFile): Promise<boolean> {
     try {
-      return await this.readers.use(segment.path, (handle) => this.folder.isInPlace({ segment, handle }));
+      return (await this.readers.use(segment.path, (handle) => this.folder.sizeInPlace({ segment, handle }))) !== null;
     } catch (error) {
       if (isAbsent(error)) return false;
       throw storageFailure(error, `looking for ${segment.path}`);
@@ -331,7 +332,10 @@ export class Segments {
 
   private async finishTruncation(segment: SegmentFile): Promise<void> {
     try {
-      await this.folder.truncate(segment);
+      const sizeBytes = await this.folder.sizeOf(segment);
+      // Extending a file that something else has cut would hide that loss.
+      if (sizeBytes !== null && sizeBytes < segment.endBytes) this.inspection.suspect(segment);
+      else await this.folder.truncate(segment);
     } catch (error) {
       throw storageFailure(error, `truncating ${segment.path}`);
     }

@@ -42,8 +42,10 @@ export interface ActiveSegment {
 
 export interface SegmentWriterOptions {
   readonly create: () => Promise<ActiveSegment>;
-  /** Returns whether the path of the segment still leads to it. */
-  readonly isInPlace: (active: ActiveSegment) => Promise<boolean>;
+  /** Returns the size of the file, or null if the path of the segment no longer leads to it. */
+  readonly sizeInPlace: (active: ActiveSegment) => Promise<number | null>;
+  /** Called if something else has cut off the end of the segment. */
+  readonly onTruncated: (segment: SegmentFile) => void;
   /** Whether segments are opened with SYNCING_FLAG. */
   readonly areWritesSynced: boolean;
   readonly maxSegmentBytes: number;
@@ -120,10 +122,14 @@ export class SegmentWriter {
     this.active = next;
     this.zeros = new ZerosAhead();
     if (!active) return;
-    const { handle, segment } = active;
     // If this fails, the next start cuts the zeros off.
-    if (zeros.endBytes > segment.endBytes) await handle.truncate(segment.endBytes).catch(() => undefined);
-    await handle.close();
+    if (zeros.endBytes > active.segment.endBytes) await this.cutZeros(active).catch(() => undefined);
+    await active.handle.close();
+  }
+
+  /** `truncate` would extend a file that has become too short, and so hide its loss. */
+  private async cutZeros({ handle, segment }: ActiveSegment): Promise<void> {
+    if ((await handle.stat()).size > segment.endBytes) await handle.truncate(segment.endBytes);
   }
 
   private async run(): Promise<void> {
@@ -155,8 +161,8 @@ export class SegmentWriter {
     if (batch[0]?.change) return batch[0].change().then(batch[0].resolve);
     if (this.misplaced) throw this.misplaced;
     const bytes = batch.reduce((sum, each) => sum + each.bytes, 0);
-    const active = await this.segmentFor(bytes);
-    const { segment, handle } = active;
+    if (this.active) await this.checkBeforeAppending(this.active);
+    const { segment, handle } = await this.segmentFor(bytes);
     const length = this.hasRoomForZeros
       ? this.zeros.lengthFor(segment.endBytes, bytes, this.options.maxSegmentBytes)
       : bytes;
@@ -166,12 +172,10 @@ export class SegmentWriter {
     const { areWritesSynced } = this.options;
     const writing = writeAll(handle, this.memory.subarray(0, length), segment.endBytes);
     try {
-      await Promise.all([
-        areWritesSynced ? writing : writing.then(() => handle.datasync()),
-        this.assertInPlace(active),
-      ]);
+      await writing;
+      if (!areWritesSynced) await handle.datasync();
     } catch (error) {
-      // The write must end before the file is cut. If it syncs, any error but a full disk may be one of the sync.
+      // If the write syncs, any error but a full disk may be one of the sync.
       const failure = await writing.then(
         () => null,
         (reason: unknown) => systemCode(reason) ?? "unknown",
@@ -187,8 +191,26 @@ export class SegmentWriter {
     for (const { resolve } of batch) resolve();
   }
 
-  private async assertInPlace(active: ActiveSegment): Promise<void> {
-    if (await this.options.isInPlace(active)) return;
+  /**
+   * Appending to a truncated file would restore its size, and leave a hole where the lost records were. Neither an inspection nor
+   * the next start would then see the loss. So this check must end before the write begins, and such a file is left as it is.
+   */
+  private async checkBeforeAppending(active: ActiveSegment): Promise<void> {
+    const sizeBytes = await this.sizeOrThrow(active).catch(async (error: unknown) => {
+      await this.changeTo(undefined).catch(() => undefined); // the callers get the first error
+      throw error;
+    });
+    if (sizeBytes >= active.segment.endBytes) return;
+    this.options.onTruncated(active.segment);
+    // A full disk has no room for another segment, but must still take deletions.
+    const next = await this.options.create().catch(() => undefined);
+    if (next) await this.changeTo(next);
+  }
+
+  /** Rejects if the segment is out of place. */
+  private async sizeOrThrow(active: ActiveSegment): Promise<number> {
+    const sizeBytes = await this.options.sizeInPlace(active);
+    if (sizeBytes !== null) return sizeBytes;
     this.misplaced = needsRestart(active.segment.path);
     throw this.misplaced;
   }
@@ -219,7 +241,7 @@ export class SegmentWriter {
   /** The new segment comes first: on a full disk, deletions may still fit into the former one. */
   private async replaceSegment(): Promise<void> {
     if (this.misplaced) throw this.misplaced;
-    if (this.active) await this.assertInPlace(this.active);
+    if (this.active) await this.sizeOrThrow(this.active);
     await this.changeTo(await this.options.create());
   }
 
