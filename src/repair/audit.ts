@@ -19,7 +19,7 @@ export interface AuditOptions extends Services {
   readonly segments: Inspected | null;
   /** Hashes a replica, and quarantines or reports a bad one. */
   readonly verify: (key: Key, signal: AbortSignal) => Promise<void>;
-  /** Does that for a few random replicas. */
+  /** Does that for a few random replicas. Rejects if most of them are unreadable. */
   readonly verifySample: (signal: AbortSignal) => Promise<void>;
   /** Called when `step` has work to do. */
   readonly onDue: () => void;
@@ -103,9 +103,9 @@ export class Audit {
       const { isSuspected } = this;
       this.isSuspected = false;
       this.isRunning = true;
-      this.failure = null;
       try {
         await this.compare(signal);
+        this.failure = null;
       } catch (error) {
         this.isSuspected ||= isSuspected;
         this.failure = messageOf(error);

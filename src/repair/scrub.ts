@@ -44,6 +44,9 @@ const KNOWN_DAMAGE_MAX_COUNT = 1_000;
 /** If a quarter of all replicas is damaged, a sample of this size shows it in 99 of 100 cases. */
 const SAMPLE_COUNT = 16;
 
+/** In a very small store, fewer unreadable replicas may be most of a sample, and still come from one bad sector. */
+const FAILED_SAMPLE_MIN_COUNT = 3;
+
 /** A large replica without fingerprints must be hashed as a whole, so spot checks verify at most one in this time. */
 const WHOLE_CHECK_EVERY_MS = 3_600_000;
 
@@ -146,14 +149,41 @@ export class Scrub {
     return true;
   }
 
-  /** Makes some spot checks at once, if they show more than a listing does. */
+  /**
+   * Makes some spot checks at once, if they show more than a listing does. Rejects if most of them find an unreadable replica: the
+   * inventory of such a disk says nothing about what it could still deliver.
+   */
   async verifySample(signal: AbortSignal): Promise<void> {
     if (!this.options.schedule.isDisk) return;
-    for (const key of randomKeys(this.options, SAMPLE_COUNT)) {
+    const sample = randomKeys(this.options, SAMPLE_COUNT);
+    const failingCount = Math.max(FAILED_SAMPLE_MIN_COUNT, Math.floor(sample.length / 2) + 1);
+    const known = sample.filter((key) => this.isKnownUnreadable(key));
+    let unreadableCount = 0;
+    for (const key of sample.filter((each) => !known.includes(each))) {
       signal.throwIfAborted();
-      // Each further attempt might hang until its timeout.
-      if ((await this.check(key, signal)) === "unreadable") return;
+      if ((await this.check(key, signal)) === "unreadable") unreadableCount++;
+      if (unreadableCount >= failingCount) throw this.failedSample(sample);
     }
+    // A read of these may hang until its timeout, so they are tried again only while they can decide the outcome.
+    while (unreadableCount + known.length >= failingCount) {
+      if (unreadableCount >= failingCount) throw this.failedSample(sample);
+      signal.throwIfAborted();
+      const key = known.pop() as Key;
+      await this.visit(key, signal);
+      if (this.unreadable.has(key)) unreadableCount++;
+    }
+  }
+
+  private failedSample({ length }: readonly Key[]): CaskError {
+    return new CaskError(
+      "STORAGE_FAILED",
+      `most of ${length} random replicas are unreadable. Wipe no other drive. ` +
+        'Repair or replace this one, or run "cask drain" on its node',
+    );
+  }
+
+  private isKnownUnreadable(key: Key): boolean {
+    return this.unreadableBefore.has(key) || this.unreadable.has(key);
   }
 
   status() {
@@ -302,7 +332,7 @@ export class Scrub {
 
   /** Returns null for a replica that is known to be unreadable, which has its own retries. */
   private async check(key: Key, signal: AbortSignal): Promise<SpotFinding | null> {
-    if (this.unreadableBefore.has(key) || this.unreadable.has(key)) return null;
+    if (this.isKnownUnreadable(key)) return null;
     const finding = await spotCheck(this.options, key);
     if (finding === "damaged") this.noteDamage(key);
     if (finding !== "unreadable") return finding;

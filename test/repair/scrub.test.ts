@@ -662,3 +662,37 @@ test("does not save a replica as unreadable once the next pass has read it", asy
   await running.save();
   expect(disk.place?.unreadable).toBeUndefined();
 });
+
+describe("the sample of an audit", () => {
+  test.each([
+    { count: 1, badCount: 1 },
+    { count: 3, badCount: 2 },
+    { count: 16, badCount: 1 },
+    { count: 16, badCount: 8 },
+  ])("passes with $badCount of $count unreadable, and reads those only in the first", async ({ count, badCount }) => {
+    const { scrub, backend, keys } = await setUp(count);
+    for (const key of keys.slice(0, badCount)) backend.faults.set(key, "unreadable");
+    const made = scrub();
+    await made.verifySample(never);
+    expect(new Set(backend.read)).toEqual(new Set(keys));
+    expect(made.status().unreadable).toBe(badCount);
+    backend.read.length = 0;
+    await made.verifySample(never);
+    expect(backend.read.sort()).toEqual(keys.slice(badCount));
+  });
+
+  test.each([
+    { count: 3, badCount: 3 },
+    { count: 16, badCount: 9 },
+    { count: 40, badCount: 40 },
+  ])("fails with $badCount of $count unreadable, until the disk works again", async ({ count, badCount }) => {
+    const { scrub, backend, keys } = await setUp(count);
+    for (const key of keys.slice(0, badCount)) backend.faults.set(key, "unreadable");
+    const made = scrub();
+    await expect(made.verifySample(never)).rejects.toThrow("Wipe no other drive");
+    await pass(made);
+    await expect(made.verifySample(never)).rejects.toThrow("Wipe no other drive");
+    backend.faults.clear();
+    await expect(made.verifySample(never)).resolves.toBeUndefined();
+  });
+});
