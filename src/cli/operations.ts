@@ -1,6 +1,6 @@
 import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatAge, formatBytes, formatCount, formatDue, formatSeconds } from "../core/format.ts";
 import { parseDuration } from "../core/quantities.ts";
 import { lacks } from "../peer/capabilities.ts";
@@ -145,7 +145,7 @@ function goAheadFor(status: Recovery): string {
   return [`all nodes run, ${replicas}`, ...causes, ...describeUnchecked(status), ...warnings].join("\n");
 }
 
-function describeUnchecked({ notices = [], scrubs }: Recovery): string[] {
+function describeUnchecked({ notices = [], scrubs }: Partial<StatusOfAll>): string[] {
   // The version that reports scrubs is the first one that asks for audits.
   if (scrubs) return notices.flatMap(({ code, text }) => (code === "storage_unchecked" ? text : []));
   return [
@@ -153,13 +153,28 @@ function describeUnchecked({ notices = [], scrubs }: Recovery): string[] {
   ];
 }
 
+/** Adds to the "done" of a drain which nodes could not look at their storage. */
+export async function withUncheckedStorage<T extends { readonly state: string; readonly text: string }>(
+  cask: Cask,
+  progress: T,
+  waitedMs: number,
+): Promise<T> {
+  if (progress.state !== "done") return progress;
+  const warnings = await askForNotices(cask, waitedMs).then(describeUnchecked, (error: unknown) => [
+    `Run "cask wait" before you wipe a drive, because it is unknown whether all storage was checked: ${messageOf(error)}`,
+  ]);
+  return { ...progress, text: [progress.text, ...warnings].join("\n") };
+}
+
+function askForNotices(cask: Cask, waitedMs: number): Promise<StatusOfAll> {
+  return cask.requests.json<StatusOfAll>(`${pathTo("status")}?notices&waited_ms=${Math.floor(waitedMs)}`);
+}
+
 async function askAboutRecovery(cask: Cask, waitedMs: number): Promise<Recovery> {
-  const { recovering, ...status } = await cask.requests
-    .json<StatusOfAll>(`${pathTo("status")}?notices&waited_ms=${Math.floor(waitedMs)}`)
-    .catch((error: unknown) => {
-      if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
-      return { recovering: [withServerHint(error)] }; // the node may be starting
-    });
+  const { recovering, ...status } = await askForNotices(cask, waitedMs).catch((error: unknown) => {
+    if (hasCode(error, "UNAUTHORIZED") || hasCode(error, "FORBIDDEN")) throw error;
+    return { recovering: [withServerHint(error)] }; // the node may be starting
+  });
   if (recovering) return { ...status, recovering };
   throw new CaskError("NOT_BUILT", "this node is older than version 0.4: name an upgraded one with --node");
 }
@@ -193,6 +208,7 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
     }
     if (progress.state === "no") throw new CaskError("STOPPING", "the drain was canceled, so replicas are still here");
   }
+  progress = await withUncheckedStorage(cask, progress, clock.nowMs() - begunMs);
   await terminal.result(progress, progress.text);
 }
 

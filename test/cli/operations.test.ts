@@ -1,4 +1,5 @@
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "../../src/cli/operations.ts";
+import { retire } from "../../src/cli/retire.ts";
 import { type Terminal, table } from "../../src/cli/terminal.ts";
 import type { Cask } from "../../src/client/cask-on-node.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
@@ -11,7 +12,9 @@ function setUp(answers: unknown[]) {
   const sent: string[] = [];
   const json = async (path: string, request?: { body: () => Blob; isRepeatable: boolean }) => {
     sent.push(request ? `${path} ${await request.body().text()} ${request.isRepeatable}` : path);
-    return answers.shift();
+    const answer = answers.shift();
+    if (answer instanceof Error) throw answer;
+    return answer;
   };
   const terminal = {
     result: async (_json: object, text: string) => void printed.push(text),
@@ -25,6 +28,8 @@ function setUp(answers: unknown[]) {
     sent,
   };
 }
+
+const ALL_CHECKED = { scrubs: [], notices: [] };
 
 test("aligns columns", () => {
   expect(
@@ -82,7 +87,7 @@ describe("drain", () => {
     expect(started.printed).toEqual(["draining"]);
     expect(started.sent).toEqual(["/drain/ {} false"]);
     const done = { state: "done", vouched: 3, text: "can be shut down" };
-    const waited = setUp([draining, statusOf({ vouched: 1 }), statusOf(done), done]);
+    const waited = setUp([draining, statusOf({ vouched: 1 }), statusOf(done), done, ALL_CHECKED]);
     await drain(waited.cask, waited.terminal, { wait: true });
     expect(waited.printed).toEqual(["can be shut down"]);
     expect(waited.notes).toEqual(["draining"]);
@@ -91,7 +96,13 @@ describe("drain", () => {
   test("says every ten seconds what it waits for, if that has changed", async () => {
     const polls = ["a", "a", "b", "c"].flatMap((text) => Array.from({ length: 10 }, () => statusOf({ text })));
     const done = { state: "done" };
-    const { cask, terminal, notes } = setUp([{ ...draining, text: "0 of 3" }, ...polls, statusOf(done), done]);
+    const { cask, terminal, notes } = setUp([
+      { ...draining, text: "0 of 3" },
+      ...polls,
+      statusOf(done),
+      done,
+      ALL_CHECKED,
+    ]);
     await drain(cask, terminal, { wait: true });
     expect(notes).toEqual(["0 of 3", "a", "b", "c"]);
   });
@@ -99,11 +110,11 @@ describe("drain", () => {
   test("does not trust an earlier drain until the other nodes have looked at their storage", async () => {
     const done = { state: "done", text: "can be shut down" };
     const doubt = { state: "draining", text: "b checks its storage" };
-    const { cask, terminal, printed, notes, sent } = setUp([done, doubt, statusOf(done), done]);
+    const { cask, terminal, printed, notes, sent } = setUp([done, doubt, statusOf(done), done, ALL_CHECKED]);
     await drain(cask, terminal, { wait: true });
     expect(notes).toEqual([doubt.text]);
     expect(printed).toEqual([done.text]);
-    expect(sent.at(-1)).toMatch(/^\/drain\/ \{"waited_ms":"\d+"\}/);
+    expect(sent.at(-2)).toMatch(/^\/drain\/ \{"waited_ms":"\d+"\}/);
   });
 
   test("fails if somebody else cancels it, and can be canceled", async () => {
@@ -114,6 +125,19 @@ describe("drain", () => {
     expect(canceled.printed).toEqual(["not draining"]);
     expect(canceled.sent).toEqual(['/drain/ {"cancel":"true"} false']);
   });
+});
+
+test.each([
+  [{ scrubs: [], notices: [{ code: "storage_unchecked", text: "b was not checked." }] }, "b was not checked."],
+  [{ notices: [] }, "No storage was checked"],
+  [new Error("no answer"), "unknown whether all storage was checked: no answer"],
+])("drain and retire warn of storage that was not checked (%#)", async (status, warning) => {
+  const done = { state: "done", text: "switch it off" };
+  const { cask, terminal, printed } = setUp([done, done, status, done, status]);
+  await drain(cask, terminal, {});
+  expect(await retire(cask, terminal, "a", { timeout: "1s" })).toBe(true);
+  const lines = [done.text, expect.stringContaining(warning)];
+  expect(printed.map((text) => text.split("\n"))).toEqual([lines, lines]);
 });
 
 test("says which nodes did not learn that a node was removed", async () => {
@@ -132,7 +156,12 @@ test("a drain is watched once a second, and reported every tenth time", async ()
     state: i < 21 ? "draining" : "done",
     text: `${i}`,
   }));
-  const { cask, terminal, notes } = setUp([first, ...later.map((drain) => ({ repair: { drain } })), later.at(-1)]);
+  const { cask, terminal, notes } = setUp([
+    first,
+    ...later.map((drain) => ({ repair: { drain } })),
+    later.at(-1),
+    ALL_CHECKED,
+  ]);
   await drain(cask, terminal, { wait: true });
   expect(notes).toEqual(["0", "10", "20"]);
   expect(sleep.mock.calls).toEqual(Array(21).fill([1_000]));
