@@ -6,7 +6,7 @@ import type { Services } from "../core/services.ts";
 import { IncompleteListing } from "../storage/backend.ts";
 import type { Inventory, Loss } from "../storage/inventory.ts";
 
-/** The replicas of a disk that do not each have a file, and so need more than a listing. */
+/** The replicas of a disk, whose loss a listing may not show. */
 export interface Inspected {
   /** Whether a read has found a sign of damage that may extend to other replicas. */
   readonly hasSuspects: boolean;

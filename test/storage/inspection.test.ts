@@ -1,6 +1,7 @@
 import { buffer } from "node:stream/consumers";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import type { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
+import { Layout } from "../../src/storage/fs/layout.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { simError } from "../support/sim/sim-errors.ts";
@@ -115,6 +116,20 @@ test("a read that finds a hole makes its segment suspect, although its size is r
   await inspect(backend);
   expect(await listKeys(backend)).toEqual([key]);
   expect(backend.hasSuspects).toBe(false);
+});
+
+test("finds all emptied blob files if one of the first is empty, and otherwise looks at only 16", async () => {
+  const disk = new SimDisk();
+  const backend = await openSimTiers(disk, { random: new SeededRandom(1), segmentBlobMaxBytes: 0 });
+  for (let i = 0; i < 40; i++) await storeBlob(backend, bytesOf(i, i + 1));
+  const keys = await listKeys(backend);
+  const stat = jest.spyOn(backend, "stat");
+  expect(await inspect(backend)).toEqual([]);
+  expect(stat).toHaveBeenCalledTimes(16);
+  const emptied = keys.filter((key, i) => i % 3 === 0 && key !== keyOfBytes(Buffer.alloc(0)));
+  for (const key of emptied) disk.rot(new Layout(SIM_ROOT).blob(key), (bytes) => bytes.subarray(0, 0));
+  expect(await inspect(backend)).toEqual(emptied);
+  expect(await listKeys(backend)).toEqual(keys.filter((key) => !emptied.includes(key)));
 });
 
 test("changes nothing while the folder is gone, because the disk may come back", async () => {

@@ -21,6 +21,7 @@ import { type Compacted, Compaction } from "../segments/compaction.ts";
 import { generationOfRecord, type RecordLocation } from "../segments/record-format.ts";
 import { Segments } from "../segments/segments.ts";
 import { BALLAST_STEP_BYTES } from "./ballast.ts";
+import { emptiedFiles } from "./emptied-files.ts";
 import { FileStore, type FileStoreOptions } from "./file-store.ts";
 import { HiddenLimit } from "./hidden-limit.ts";
 import { mergeKeys } from "./merge-keys.ts";
@@ -246,12 +247,14 @@ export class DiskBackend implements Backend {
     return this.segments.inspection.hasSuspects;
   }
 
-  /** Does for segments what a listing does for files, see `Inspection`. `verify` must read the replica, and quarantine a bad one. */
-  inspect(verify: (key: Key) => Promise<void>): Promise<void> {
-    return this.segments.inspection.run(async (ids) => {
+  /** Finds losses that a listing misses, see `Inspection` and `emptiedFiles`. `verify` must read the replica, and quarantine a bad one. */
+  async inspect(verify: (key: Key) => Promise<void>): Promise<void> {
+    await this.segments.inspection.run(async (ids) => {
       const isSuspect = (place: RecordLocation | null) => place !== null && ids.has(place.segment);
       for await (const key of this.index.keysWhere(isSuspect, new Pacer(this.options.clock))) await verify(key);
     });
+    const files = this.index.keysWhere((place) => place === null, new Pacer(this.options.clock));
+    for await (const key of emptiedFiles(files, (each) => this.stat(each))) await verify(key);
   }
 
   /** Makes `compact` rewrite each segment that holds deleted data now, however little. A restart forgets it. */
