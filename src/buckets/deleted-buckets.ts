@@ -60,8 +60,11 @@ export class DeletedBuckets {
     const storedMs =
       version.publication.restoreReadingsMs?.[0] ?? (version.id < idAt(1) ? version.publication.atMs : 0);
     const follows = version.kind === "object" ? version.details.follows : undefined;
+    // If the bucket has outlived the deletion, it has the restrictions, and the versions that have missed it are its own.
+    const wasOutlived = (id: string) =>
+      this.metastore.records.get(MARKS, markKeyOf(version.bucket, id)).state === "present";
     const wasStoredBefore = ({ id }: DeletedBucket) =>
-      (version.id < id && idAt(storedMs) < id) || (follows !== undefined && follows < id);
+      (version.id < id && idAt(storedMs) < id) || (follows !== undefined && follows < id && !wasOutlived(id));
     return this.named(version.bucket).find(wasStoredBefore);
   }
 

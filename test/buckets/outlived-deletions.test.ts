@@ -207,6 +207,16 @@ describe("before a late deletion arrives", () => {
     expect(effectsAt(b)).toEqual(["Deny"]);
   });
 
+  test("an object is stored, and is deleted afterwards as one of the living bucket", async () => {
+    const { a, b, reunite, finish } = await openBeforeLateDeletion(UNVERSIONED);
+    await finish(a.put("confidential"));
+    await reunite();
+    await finish(a.objects.remove("docs", "a"));
+    await reunite();
+    expect(b.objects.buckets.deleted.ownerOf(await finish(b.objects.findDeleted("docs", "a")))).toBeUndefined();
+    expect(effectsAt(b)).toEqual(["Deny"]);
+  });
+
   test("an object is stored and deleted, and belongs to the history of the deleted bucket", async () => {
     const { a, b, reunite, finish } = await openBeforeLateDeletion(UNVERSIONED);
     await finish(a.put("confidential"));
