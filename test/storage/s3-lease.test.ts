@@ -119,10 +119,13 @@ describe.each(CONDITION_HABITS)("on a server whose habit with conditions is %s",
     await new StateFile(stateDir, "s3-claim.json").write(["killed"]);
     const { backend, lost } = await open();
     putRecord(killed);
+    s3.fault = (request) => (isLeaseWrite(request) ? { answer: failure(403, "AccessDenied") } : undefined);
+    await expect(backend.probe()).rejects.toThrow("AccessDenied");
+    s3.fault = () => undefined;
     await backend.probe();
     expect(record().nonce).not.toBe("killed");
     expect(lost).toEqual([]);
-    putRecord(killed); // So it is alive, and the state folder was copied.
+    putRecord({ ...killed, renewed: "again" }); // So it is alive, and the state folder was copied.
     await expect(backend.probe()).rejects.toMatchObject({ code: "ROOT_IN_USE" });
     await backend.close();
   });

@@ -70,6 +70,8 @@ export class S3Owner {
   private readonly conditions: Conditions;
   /** Those of this process and of its dead predecessors, whose last write may yet arrive. */
   private ownNonces: readonly string[] = [];
+  /** For each predecessor whose write has arrived late, the generation of that write. */
+  private readonly lateWrites = new Map<string, S3Stat["generation"]>();
   private record: OwnerRecord | undefined;
   private pending: PendingWrite | undefined;
   /** When the last write began that a read has returned. */
@@ -192,8 +194,11 @@ export class S3Owner {
     if (!found) return;
     const { uuid, nonce } = found.record;
     if (uuid !== this.options.uuid || nonce === null || !this.ownNonces.includes(nonce)) throw this.lost(found);
-    // A dead process leaves one write at most. If its nonce comes again, it is alive, and this state folder is a copy of its own.
-    if (nonce !== this.nonce) this.ownNonces = this.ownNonces.filter((each) => each !== nonce);
+    if (nonce === this.nonce) return;
+    // A dead process leaves one write at most. If another one comes, it is alive, and this state folder is a copy of its own.
+    const { generation } = found.stat;
+    if ((this.lateWrites.get(nonce) ?? generation) !== generation) throw this.lost(found);
+    this.lateWrites.set(nonce, generation);
   }
 
   /** Reads the record. If it is the pending write, that counts from now on. */
