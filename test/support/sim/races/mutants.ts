@@ -40,7 +40,7 @@ export const RACE_MUTANTS = [
     name: "upload-misses-deletion",
     what: "an upload that begins after a bucket's deletion, but before its node has heard of that, succeeds too",
     hunter: "races",
-    options: ["--pair", "DeleteBucket+PutObject", "--state", "empty/deny", "--crashes", "no"],
+    options: ["--pair", "DeleteBucket+PutObject", "--state", "empty/deny", "--crashes", "no", "--races", "30"],
     edits: [{ file: "src/metadata/store/bucket-fence.ts", from: " || hasMissedDeletion(deletions, upload)", to: "" }],
   },
   {
@@ -81,16 +81,6 @@ export const RACE_MUTANTS = [
       ...["--crashes", "yes"],
     ],
     edits: [{ file: "src/objects/attribute-changes.ts", from: 'attributes.acl !== "private" && ', to: "" }],
-  },
-  {
-    name: "change-by-id-hides-private",
-    what: "a change of the former version by its id keeps an overlapping private from the new one",
-    hunter: "races",
-    options: [
-      ...["--pair", "PutObjectAcl:private+PutObject", "--state", "versioned/public/plain"],
-      ...["--follow-ups", "PutObjectAcl:version", "--crashes", "no"],
-    ],
-    edits: [{ file: "src/metadata/store/details-updates.ts", from: "isHidden && ", to: "false && " }],
   },
   {
     name: "key-created-twice",

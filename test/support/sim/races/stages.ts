@@ -50,10 +50,13 @@ export function clusterStage(site: Site, pair: Pair, distant: DistantNode | unde
   const bystanders = site.listening.filter((host) => host !== hosts.a && host !== hosts.b);
   const latencyMs = distant?.latencyMs ?? site.pick([10, 40, 100]);
   const slow = distant?.host ?? site.pick([hosts.a, hosts.b, undefined]);
+  // A slow transaction lets a peer's changes come between a check and the write, or makes several of them arrive at once.
+  const commitMs = site.pick([undefined, latencyMs / 2]);
+  const transactions = commitMs ? `, ${commitMs} ms per transaction` : "";
   const links = slow ? `the links of ${slow.uuid}` : "all links";
   return {
     name: "cluster",
-    description: `${hosts.a.uuid} and ${hosts.b.uuid}, ${latencyMs} ms on ${links}${distant ? " throughout" : ""}`,
+    description: `${hosts.a.uuid} and ${hosts.b.uuid}, ${latencyMs} ms on ${links}${distant ? " throughout" : ""}${transactions}`,
     hosts,
     builder: site.pick(site.listening.filter((host) => host !== distant?.host)),
     bystanders,
@@ -62,7 +65,9 @@ export function clusterStage(site: Site, pair: Pair, distant: DistantNode | unde
       const { network } = site.cluster;
       const usual = network.latencyMs;
       setLatency(site, slow, latencyMs);
+      for (const host of Object.values(hosts)) site.setCommitTime(host, commitMs);
       return () => {
+        for (const host of Object.values(hosts)) site.setCommitTime(host);
         network.latencyMs = usual;
       };
     },
