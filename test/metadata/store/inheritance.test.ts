@@ -210,6 +210,21 @@ describe("an earlier version", () => {
     },
   );
 
+  test.each(["private", "public-read"] as const)(
+    "that is made %s by its id does not hide an overlapping private, although each node learns of that before it has both rows",
+    (acl) => {
+      const { a, b, tables, first, overwrite, set, send, converge, acls } = openCluster(true);
+      const c = tables[2] as MetadataTable;
+      set(b, { acl: "private" });
+      set(c, { acl }, first);
+      overwrite(a);
+      send(c, a);
+      send(c, b);
+      converge();
+      expect(acls()).toEqual(ALL_PRIVATE);
+    },
+  );
+
   test("that is deleted by its id leaves its heir private", () => {
     const { a, rowOf, publish, overwrite, set, destroy, converge, acls } = openCluster(true);
     set(a, { acl: "public-read" });

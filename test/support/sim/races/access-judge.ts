@@ -111,7 +111,9 @@ export class AccessJudge {
     let overlappingCount = 0;
     for (const operation of script.others) {
       if (!hasFirstEnded) overlappingCount++;
-      others.push(await this.insist(stage, operation, fixture));
+      // The changes of two nodes may reach a third one in either order.
+      const host = others.length === 0 ? stage.hosts.b : site.pick([stage.hosts.b, ...stage.bystanders]);
+      others.push(await this.insist(stage, host, operation, fixture));
     }
     const successes = [await first, ...others];
     restoreSpeed();
@@ -155,9 +157,8 @@ export class AccessJudge {
   }
 
   /** An attempt that got 503 may have taken effect, and the next one may then fail because of it. */
-  private async insist({ hosts }: Stage, operation: ClientOperation, fixture: Fixture): Promise<Success> {
+  private async insist({ hosts }: Stage, host: Host, operation: ClientOperation, fixture: Fixture): Promise<Success> {
     const { clock } = this.site;
-    const host = hosts.b;
     const endMs = clock.nowMs() + INSIST_MS;
     for (let attempt = 1; clock.nowMs() < endMs; attempt++) {
       const success = await this.send(host, operation, fixture, "b");
