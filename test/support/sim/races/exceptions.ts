@@ -66,7 +66,7 @@ export const EXCEPTIONS: readonly Exception[] = [
       { operations: ["http:delete"], against: OBJECT_DELETIONS },
       {
         operations: ["lifecycle"],
-        against: ["DeleteObject:if-match", "PutObject:if-match", "CopyObject:onto-itself*"],
+        against: ["DeleteObject:if-match", "PutObject:if-match", "CopyObject:onto-itself*", "http:rollback"],
       },
     ],
     covers: (deviation) =>
