@@ -62,7 +62,8 @@ const FORMER_NONCES_MAX_COUNT = 100;
  * holds. So the lease does not rest on the response to a write, but on reads. The read before a write shows that the lease is
  * free or still ours, and the write counts only once a later read has returned that very write. A condition, where it works,
  * also closes the gap between a read and the write that follows it. Where it doesn't, two processes may both pass that gap,
- * and the one whose record was overwritten stops at its next read.
+ * and the one whose record was overwritten stops when it reads the other's. `renewOnce` and `assertStillOurs` each explain
+ * one exception: a routine renewal that is trusted for a while, and the late write of a dead predecessor.
  */
 export class S3Owner {
   private readonly options: S3OwnerOptions;
