@@ -335,7 +335,7 @@ export class Buckets {
     return { ...settings, corrupt, coversLegacyObjects: saysAll || (isMirrored && this.has(TTL, bucket)) };
   }
 
-  /** Adds the restrictions of the deletions that an object in the bucket has outlived (`store/bucket-deletions.ts`). */
+  /** Adds the restrictions of the deletions that the bucket has outlived (`store/bucket-deletions.ts`). */
   private withOutlived(bucket: string, own: StoredSettings): StoredSettings {
     let settings: BucketSettings = own;
     for (const deleted of this.deleted.outlived(bucket)) settings = withRestrictionsOf(bucket, settings, deleted);
@@ -411,6 +411,7 @@ export class Buckets {
   private async write(bucket: string, changes: Partial<BucketSettings>, how: SetOptions = {}): Promise<void> {
     const { records } = this.metastore;
     const { yields = false, storeWith = (fill) => records.atomically(fill) } = how;
+    const follows = this.deleted.followed(bucket); // before the settings, because a deletion may arrive between two reads
     const common = records.get(COMMON, bucket);
     const own = this.read(bucket);
     const inEffect = this.withOutlived(bucket, own);
@@ -427,6 +428,8 @@ export class Buckets {
     const all = { ...inEffect, ...("policy" in changes && { publicLists: undefined }), ...changes };
     const outdated = hasMirrors(common) ? [] : MIRRORED.filter((kind) => this.has(kind, bucket));
     for (const kind of outdated) await records.deleteObserved(kind, bucket);
+    // A deletion supersedes a write that yields, and does not concern the quota or the keep period.
+    const canOutliveDeletion = (!yields || takesOver) && OF_EXISTING.some(isChanged) && this.hasSettings(bucket);
     // In one transaction, so that a grant never applies without the restriction that comes with it.
     await storeWith((batch) => {
       for (const kind of [...SEPARATE, COMMON, ...MIRRORED].filter(isChanged)) {
@@ -435,6 +438,7 @@ export class Buckets {
         batch.put(kind, bucket, { settings, ...more }, yields && !takesOver);
       }
       if (takesOver) this.deleted.markTakenOver(batch, bucket);
+      if (canOutliveDeletion) this.deleted.noteSettingsChange(batch, bucket, follows);
     });
     if ("eventRules" in changes) await this.setEventRules(bucket, changes.eventRules ?? []);
   }

@@ -4,7 +4,13 @@ import { text } from "../core/json.ts";
 import { collection, corruptRecord, isCorrupt, json } from "../metadata/collection.ts";
 import { isDeleteMarker, isInternal, type ObjectVersion, type Version } from "../metadata/object-version.ts";
 import { recordQuestion } from "../metadata/record-question.ts";
-import { DELETED_BUCKETS_ROW, MARKS, markKeyOf, outlivedDeletions } from "../metadata/store/bucket-deletions.ts";
+import {
+  DELETED_BUCKETS_ROW,
+  MARKS,
+  markKeyOf,
+  outlivedDeletions,
+  SETTINGS_CHANGES,
+} from "../metadata/store/bucket-deletions.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { idAt } from "../metadata/store/order.ts";
 import type { RecordBatch } from "../metadata/store/records.ts";
@@ -85,7 +91,12 @@ export class DeletedBuckets {
     return this.lastId(bucket) ?? "";
   }
 
-  /** Returns the deletions that an object has outlived, unless the bucket has taken over their restrictions since. */
+  /** Adds to a change of a bucket's settings which deletion it has seen. `follows` is the result of `followed`. */
+  noteSettingsChange(batch: RecordBatch, name: string, follows: string | undefined): void {
+    if (follows !== undefined) batch.put(SETTINGS_CHANGES, name, { follows });
+  }
+
+  /** Returns the deletions that an object or a setting has outlived, unless the bucket has taken over their restrictions since. */
   outlived(name: string): readonly DeletedBucket[] {
     const record = this.read(name);
     const readMark = (id: string) => this.metastore.records.get(MARKS, markKeyOf(name, id));

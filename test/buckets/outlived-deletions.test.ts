@@ -179,7 +179,51 @@ test("a bucket whose only object has expired stays deleted", async () => {
   expect(effectsAt(b)).toEqual([]);
 });
 
+test("a bucket whose settings were changed before its deletion stays deleted", async () => {
+  const { a, b, reunite, finish, partition } = await openBucket();
+  await partition();
+  await finish(a.objects.bucketRequests.set("docs", { isEncrypted: true }));
+  await finish(a.objects.bucketRequests.remove("docs"));
+  await reunite();
+  expect(b.objects.buckets.exists("docs")).toBe(false);
+});
+
+test("a new bucket of the name gets no restrictions by a change of its settings", async () => {
+  const { a, b, reunite, finish, partition } = await openBucket();
+  await partition();
+  await finish(a.objects.bucketRequests.remove("docs"));
+  await finish(a.objects.bucketRequests.create("docs", {}));
+  await finish(a.objects.bucketRequests.set("docs", policyOf(GRANT)));
+  await reunite();
+  expect(effectsAt(b)).toEqual(["Allow"]);
+  expect(settingsAt(b).objectLock).toBeUndefined();
+});
+
 describe("before a late deletion arrives", () => {
+  test.each([
+    ["policy", policyOf(deny("DeleteObject", "docs/*")), ["Deny", "Deny"]],
+    ["default encryption", { isEncrypted: true as const }, ["Deny"]],
+    ["TTL", { ttlSeconds: 3_600 }, ["Deny"]],
+  ])(
+    "the %s of the empty bucket is set, and the bucket keeps its other restrictions",
+    async (_what, change, effects) => {
+      const { a, b, reunite, finish } = await openBeforeLateDeletion();
+      await finish(a.objects.bucketRequests.set("docs", change));
+      await reunite();
+      for (const node of [a, b]) {
+        expect(settingsAt(node)).toMatchObject(PROTECTIONS);
+        expect(effectsAt(node)).toEqual(effects);
+      }
+    },
+  );
+
+  test("a quota is set, which does not keep the bucket", async () => {
+    const { a, reunite, finish } = await openBeforeLateDeletion();
+    await finish(a.objects.bucketRequests.set("docs", { quotaBytes: 1_000 }));
+    await reunite();
+    expect(a.objects.buckets.exists("docs")).toBe(false);
+  });
+
   test("a multipart upload begins, and can't be completed afterwards", async () => {
     const { a, reunite, finish } = await openBeforeLateDeletion();
     const id = await finish(a.multipart.begin(OBJECT));

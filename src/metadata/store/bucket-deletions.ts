@@ -1,11 +1,14 @@
 /**
- * Notices an object that has outlived the deletion of its bucket.
+ * Notices an object or a setting that has outlived the deletion of its bucket.
  *
  * A fence keeps uploads out of a bucket that is being deleted, but only on nodes that hear of it in time. If a node crashes
  * after it has stored a deletion, the others go on filling the bucket, and the deletion arrives when that node returns. A
  * node that is silent during a deletion may bring an object instead. Either way, the object was stored under restrictions
  * that the deletion has removed. No order of ids or times tells such an object from the first one of a new bucket. So each
  * upload names the last deletion of its bucket that it has seen (`ObjectDetails.follows`).
+ *
+ * A change of the settings can outlive a late deletion too, and would leave the bucket with that one setting but without
+ * the others. So it names the last deletion as well (`SETTINGS_CHANGES`), and what follows holds for it as for an object.
  *
  * An object and a deletion that it has not seen can only meet in a transaction that brings one of them. That transaction
  * also stores a *mark*, and while the mark stands, the restrictions in the record of the deletion apply to the bucket. The
@@ -23,7 +26,7 @@ import { collection, json, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { detailsOf, encodeOrder } from "./codec.ts";
 import { ID_TIME_CHARS, timeOfId } from "./order.ts";
-import { encodeRecord, readRecord } from "./record-rows.ts";
+import { decodeRecord, encodeRecord, readRecord, recordEntries } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { LIVE, type NewVersion, NONCURRENT } from "./stored-row.ts";
 
@@ -39,6 +42,9 @@ const DELETIONS = collection(DELETED_BUCKETS_ROW, { buckets: json<Deletion[]>(v.
 
 /** `follows` is that of the object. A mark has ended once it has `isTakenOver`, or the bucket was deleted again. */
 export const MARKS = collection("outlived-deletions/", { follows: text, isTakenOver: v.optional(text) });
+
+/** Written with each change of a bucket's settings. The key is the bucket, and `follows` is as for an object. */
+export const SETTINGS_CHANGES = collection("settings-changes/", { follows: text });
 
 export function markKeyOf(bucket: string, lastDeletionId: string): string {
   return `${bucket}/${lastDeletionId}`;
@@ -87,19 +93,30 @@ export function outlivedProtections(db: SqliteFile, bucket: string): object[] {
  */
 export function dueMark(db: SqliteFile, { bucket, name }: ObjectLocation): NewVersion | undefined {
   if (bucket !== SYSTEM_BUCKET) return markFor(db, bucket, name);
-  return name.startsWith(DELETED_BUCKETS_ROW) ? markFor(db, name.slice(DELETED_BUCKETS_ROW.length)) : undefined;
+  const prefix = [DELETED_BUCKETS_ROW, SETTINGS_CHANGES.prefix].find((each) => name.startsWith(each));
+  return prefix === undefined ? undefined : markFor(db, name.slice(prefix.length));
 }
 
 function markFor(db: SqliteFile, bucket: string, name?: string): NewVersion | undefined {
   const last = deletionsOf(db, bucket).at(-1);
   if (!last) return undefined;
-  const follows = earliestFollowed(db, bucket, name, timeOfId(last.id));
+  const ofObjects = earliestFollowed(db, bucket, name, timeOfId(last.id));
+  const ofSettings = name === undefined ? followedBySettings(db, bucket, last.id) : undefined;
+  const [follows] = [ofObjects, ofSettings].filter((each) => each !== undefined).sort();
   if (follows === undefined || follows >= last.id) return undefined;
   const key = markKeyOf(bucket, last.id);
   if (readRecord(db, MARKS, key).state !== "absent") return undefined;
   const id = (last.id.slice(0, ID_TIME_CHARS) + hash("sha1", `${key} ${follows}`)).slice(0, last.id.length);
   // With the lowest order, a mark that another node stores late gives way to the record that has ended it.
   return encodeRecord(id, MARKS.prefix + key, { follows }, { order: encodeOrder({ baseMs: 0, baseId: id, step: 0 }) });
+}
+
+/** Returns the `follows` of the last change of a bucket's settings, unless the deletion has superseded that change. */
+function followedBySettings(db: SqliteFile, bucket: string, deletionId: string): string | undefined {
+  const entry = recordEntries(db, SETTINGS_CHANGES.prefix + bucket).at(-1);
+  if (!entry || entry.id < deletionId) return undefined;
+  const record = decodeRecord(SETTINGS_CHANGES, entry);
+  return record.state === "present" ? record.value.follows : undefined;
 }
 
 /**

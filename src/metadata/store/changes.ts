@@ -10,7 +10,7 @@ import {
   type Order,
   SYSTEM_BUCKET,
 } from "../object-version.ts";
-import { dueMark } from "./bucket-deletions.ts";
+import { dueMark, SETTINGS_CHANGES } from "./bucket-deletions.ts";
 import { isFencedOff } from "./bucket-fence.ts";
 import { isIntact } from "./checksum.ts";
 import {
@@ -187,10 +187,12 @@ export function putRecord(db: SqliteFile, rows: NewVersion | NewVersion[], corru
   for (const row of [rows].flat()) {
     begin(db, row);
     publish(db, row.id);
+    // The deletion may have arrived since the change was prepared.
+    if (row.name.startsWith(SETTINGS_CHANGES.prefix)) markIfOutlived(db, row);
   }
 }
 
-/** Stores a mark if this object, or this record of a deletion, shows that a bucket has outlived it. Returns whether it did. */
+/** Stores a mark if this object, or this record of a deletion or a change, shows that a bucket has outlived it. Returns whether it did. */
 export function markIfOutlived(db: SqliteFile, location: ObjectLocation): boolean {
   const mark = dueMark(db, location);
   if (mark) putRecord(db, mark);
