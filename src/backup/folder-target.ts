@@ -1,4 +1,4 @@
-import { access, type FileHandle, mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
+import { access, type FileHandle, lchown, mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
@@ -6,6 +6,8 @@ import { MIB } from "../core/limits.ts";
 import { SystemRandom } from "../core/random.ts";
 import { CHANGES } from "./changes/change-file.ts";
 import { CONTENTS } from "./contents.ts";
+import { inheritOwner } from "./folder-owner.ts";
+import { TargetFull } from "./full-target.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
 
@@ -29,6 +31,8 @@ const UNFINISHED_FOR_MS = 2 * 86_400_000;
 
 /** How SMB and FUSE mounts say that they can't sync a directory. */
 const SYNC_UNSUPPORTED = ["EINVAL", "ENOTSUP", "ENOSYS", "ENOTTY"];
+
+const NO_SPACE = ["ENOSPC", "EDQUOT"];
 
 /** Backups in a folder of this machine. */
 export class FolderTarget implements Target {
@@ -58,6 +62,7 @@ export class FolderTarget implements Target {
     });
     const handle = await this.attempt(() => open(part, "wx"));
     try {
+      await this.attempt(() => inheritOwner(dirname(file), (uid, gid) => handle.chown(uid, gid)));
       await this.write(handle, untilAborted(chunks, this.signal));
       await this.attempt(async () => {
         await handle.sync();
@@ -178,6 +183,7 @@ export class FolderTarget implements Target {
         const advice = `${dirname(folder)} does not exist: mount the disk, or create that folder`;
         throw systemCode(error) === "ENOENT" ? new Error(advice) : error;
       }
+      await inheritOwner(dirname(folder), (uid, gid) => lchown(folder, uid, gid));
       await syncFolder(dirname(folder));
     };
     const made = this.folders.get(folder) ?? make();
@@ -207,7 +213,9 @@ export class FolderTarget implements Target {
   }
 
   private failed(error: unknown): CaskError {
-    return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${messageOf(error)}`, error);
+    const message = `the backup in ${this.name}: ${messageOf(error)}`;
+    const isFull = NO_SPACE.includes(systemCode(error) ?? "");
+    return isFull ? new TargetFull(message, error) : new CaskError("STORAGE_FAILED", message, error);
   }
 }
 

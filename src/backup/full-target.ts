@@ -1,11 +1,14 @@
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError } from "../core/errors.ts";
 
-/** How file systems and S3 servers say that they are full. They have no common code for it. */
-const FULL_TARGET =
-  /ENOSPC|EDQUOT|system error -122|StorageFull|InsufficientStorage|quota ?(exceeded|is reached)|cap exceeded|status 507|is full/i;
+/** The target has refused a write for lack of space, or because of a quota. */
+export class TargetFull extends CaskError {
+  constructor(message: string, cause?: unknown) {
+    super("STORAGE_FAILED", message, cause);
+  }
+}
 
-export function isTargetFull(error: unknown): error is CaskError {
-  return hasCode(error, "STORAGE_FAILED") && FULL_TARGET.test(error.message);
+export function isTargetFull(error: unknown): error is TargetFull {
+  return error instanceof TargetFull;
 }
 
 /** Adds what helps to the error of a full target, and returns any other error as it is. */

@@ -93,6 +93,8 @@ export function planRemoval(
     throw new CaskError("PRECONDITION_FAILED", "the cluster has shrunk, and the next snapshot will check for a loss");
   }
   const loss = lastLoss(snapshotsOf(last.cluster, catalog));
+  // After a loss, `previous` names the last snapshot from before it. Once the loss is accepted, that one may go, and the
+  // snapshot before the new one is simply its neighbor.
   const needed = new Set([last.name, last.accepted ? own.at(-2)?.name : last.previous]);
   for (const { name, number } of own) if (loss && number <= loss.number) needed.add(name);
   const isRecent = (file: ChangeFile) => snapshotMs(last.name) - changeMs(file) < MIN_AGE_MS;
@@ -113,7 +115,13 @@ export function planRemoval(
   return { old, withOldChanges, oldBlobLists };
 }
 
-/** Returns the lists that no state of the last two days needs, and those of clusters whose snapshots are all deleted. */
+/**
+ * Returns the lists that no state of the last two days needs, and those of clusters whose snapshots are all deleted.
+ *
+ * A state has the blobs of its snapshot, and of the lists that this snapshot does not include. The states of the last two
+ * days build on the snapshots of these days, and on the newest one from before them. So no such state reads a list that
+ * all of these snapshots include. An older snapshot that stays still has the blobs that it names itself.
+ */
 function dispensableLists(
   lists: readonly BlobList[],
   catalog: readonly CatalogEntry[],

@@ -21,6 +21,7 @@ import { BadAnswer, hasStatus, statusOf } from "../storage/s3/errors.ts";
 import { EMPTY_PAGES_MAX_COUNT } from "../storage/s3/objects.ts";
 import { downloadStream, type S3Command, uploadStream } from "../storage/s3/transfers.ts";
 import { S3Traffic } from "../storage/s3/usage.ts";
+import { TargetFull } from "./full-target.ts";
 import { resumed } from "./streams/resumed.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
@@ -35,6 +36,9 @@ const CONNECT_MS = 5_000;
 /** Some servers copy all parts to complete a multipart upload, which takes minutes for a very large object. */
 const COMPLETE_MS = 300_000;
 const TOO_MANY_REQUESTS = 429;
+const INSUFFICIENT_STORAGE = 507;
+/** S3 has no standard code for a quota. These are the ones of cask, Ceph and versitygw, and of MinIO. */
+const QUOTA_CODES = ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded"];
 const PART_BYTES = 8 * MIB;
 /** Stays below S3's limit of 10,000 parts, because the size of an upload is only an estimate. */
 const PARTS_MAX_COUNT = 9_000;
@@ -197,7 +201,9 @@ export class S3Target implements Target {
     const reason = messageOf(error) === "UnknownError" ? `HTTP status ${status}` : messageOf(error);
     const shown = reason.includes(name) ? reason : `${name}: ${reason}`;
     const advice = name === "CredentialsProviderError" ? ". Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY" : "";
-    return new CaskError("STORAGE_FAILED", `the backup in ${this.name}: ${shown}${advice}`, error);
+    const message = `the backup in ${this.name}: ${shown}${advice}`;
+    const isFull = status === INSUFFICIENT_STORAGE || QUOTA_CODES.includes(name);
+    return isFull ? new TargetFull(message, error) : new CaskError("STORAGE_FAILED", message, error);
   }
 }
 

@@ -3,6 +3,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { newestIntactChain } from "../../src/backup/changes/chain.ts";
 import { listChanges } from "../../src/backup/changes/change-file.ts";
 import { checkBackup } from "../../src/backup/check.ts";
+import { TargetFull } from "../../src/backup/full-target.ts";
 import { removeOld } from "../../src/backup/keep.ts";
 import { BLOBS_MARKER, FORMAT_MARKER, listSnapshots, snapshotMs } from "../../src/backup/snapshot.ts";
 import { findSnapshotWithBlob } from "../../src/backup/snapshots/find-snapshot.ts";
@@ -291,14 +292,11 @@ describe("a round", () => {
     expect(await listSnapshots(target)).toHaveLength(2);
   });
 
-  test.each(["Bucket quota exceeded", "Forbidden: Bucket size quota is reached"])(
-    "says what helps if the lock is refused with %j",
-    async (reason) => {
-      const { target, clients, round } = await setUp();
-      target.put = () => Promise.reject(new CaskError("STORAGE_FAILED", reason));
-      await expect(clients.put("docs", "a").then(round)).rejects.toThrow(`${reason}. Raise the target's quota`);
-    },
-  );
+  test("says what helps if a full target refuses the lock", async () => {
+    const { target, clients, round } = await setUp();
+    target.put = () => Promise.reject(new TargetFull("no room"));
+    await expect(clients.put("docs", "a").then(round)).rejects.toThrow("no room. Raise the target's quota");
+  });
 
   test("reports nothing as saved while the snapshot lacks an object, and soon repeats that", async () => {
     const { site, clients, runner, round } = await setUp();

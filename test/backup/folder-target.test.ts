@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import { chownSync, existsSync, readdirSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import promises, { open } from "node:fs/promises";
 import { join, relative } from "node:path";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
@@ -6,6 +6,8 @@ import { listOf, Steps, systemError } from "../conformance/steps.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const SERVICE_USER = 990;
 
 const folders = new TemporaryFolders();
 afterEach(() => jest.restoreAllMocks());
@@ -71,6 +73,7 @@ test("removes unfinished files of other backups after two days", async () => {
 });
 
 test("waits for each step of a write, prepares folders once, and removes a file that it could not write", async () => {
+  jest.spyOn(process, "geteuid").mockReturnValue(SERVICE_USER);
   const target = new FolderTarget(await folders.make());
   const steps = new Steps().answer("mkdir", "made", undefined);
   const handle = steps.slow({ writev: { bytesWritten: 0 }, writeFile: null, sync: null, close: null });
@@ -110,4 +113,27 @@ test("tolerates a mount that can't sync directories, but no other failure of tha
   await new FolderTarget(root).put("a/b", streamOf());
   code = "EIO";
   await expect(new FolderTarget(root).put("a/b", streamOf())).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+});
+
+// Only root can give files to another user.
+const testAsRoot = process.geteuid?.() === 0 ? test : test.skip;
+
+testAsRoot.each(["", "new"])("root gives all that it creates in %j to the owner of the disk's folder", async (name) => {
+  const disk = await folders.make();
+  chownSync(disk, SERVICE_USER, SERVICE_USER + 1);
+  const target = new FolderTarget(join(disk, name));
+  for (const path of ["contents/aa/1", "snapshots/a"]) await target.put(path, streamOf(Buffer.of(1)));
+  const owners = readdirSync(disk, { recursive: true, encoding: "utf8" }).map((path) => {
+    const { uid, gid } = statSync(join(disk, path));
+    return `${uid}:${gid}`;
+  });
+  expect(new Set(owners)).toEqual(new Set(["990:991"]));
+});
+
+testAsRoot("root can write to a file system that refuses to change owners", async () => {
+  const disk = await folders.make();
+  chownSync(disk, SERVICE_USER, SERVICE_USER);
+  jest.spyOn(promises, "lchown").mockRejectedValue(systemError("EPERM"));
+  await new FolderTarget(disk).put("a/b", streamOf());
+  expect(existsSync(join(disk, "a/b"))).toBe(true);
 });

@@ -1,12 +1,16 @@
+import promises from "node:fs/promises";
 import { KEY_PATH } from "../../src/backup/encryption/key-file.ts";
 import { assertMayBePlaintext } from "../../src/backup/encryption/plaintext-guard.ts";
 import { PlaintextTarget } from "../../src/backup/encryption/plaintext-target.ts";
 import { SUFFIX } from "../../src/backup/encryption/target-key.ts";
 import { snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
+import { stub } from "../support/fakes/stub.ts";
 
 const ENCRYPTED = "s3://backups/cask at http://127.0.0.1:9000";
 const AT_OTHER_ADDRESSES = ["s3://backups/cask at http://localhost:9000", "s3://backups/cask"];
+
+afterEach(() => jest.restoreAllMocks());
 
 interface Attempt {
   readonly label: string;
@@ -51,4 +55,18 @@ test("the cluster's own name for its target is refused, even if that was emptied
 test("another prefix is accepted while the cluster does not see its key file", async () => {
   const label = "s3://backups/second at http://127.0.0.1:9000";
   await expect(check({ label, hasSeenKey: false })).resolves.toBeUndefined();
+});
+
+test("another mount of the cluster's folder is refused, and another disk is not", async () => {
+  const devices: Record<string, bigint> = { "/mnt/disk": 1n, "/srv/bound": 1n, "/mnt/other": 2n };
+  jest.spyOn(promises, "stat").mockImplementation(async (path) => {
+    const dev = devices[String(path)];
+    if (dev === undefined) throw new Error("no such folder");
+    return stub({ dev, ino: 2n });
+  });
+  const encrypted = { target: "/mnt/disk/cask", hasSeenKey: false };
+  const checkFolder = (label: string) =>
+    assertMayBePlaintext(new PlaintextTarget(new MemoryTarget()), label, encrypted);
+  await expect(checkFolder("/srv/bound/cask")).rejects.toThrow("cluster encrypts");
+  await expect(checkFolder("/mnt/other/cask")).resolves.toBeUndefined();
 });

@@ -1,4 +1,4 @@
-import { realpath } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { CaskError } from "../../core/errors.ts";
 import type { EncryptedBackup } from "../../protocol/backup.ts";
@@ -37,11 +37,12 @@ export async function assertMayBePlaintext(target: Target, label: string, encryp
   throw new CaskError("BAD_CONFIG", sentences.join(". "));
 }
 
-/** Leaves out what can differ between two names of one target: the address of an S3 server, and symbolic links. */
+/** Leaves out what can differ between two names of one target: the address of an S3 server, symbolic links and bind mounts. */
 async function locationOf(label: string): Promise<string> {
   if (label.startsWith("s3://")) return label.replace(/ at \S+$/, "");
   const parent = dirname(label);
   if (parent === label) return label;
+  const folder = await stat(label, { bigint: true }).catch(() => null);
   // The folder may not exist yet.
-  return realpath(label).catch(async () => join(await locationOf(parent), basename(label)));
+  return folder ? `${folder.dev}:${folder.ino}` : join(await locationOf(parent), basename(label));
 }

@@ -4,6 +4,7 @@ import { listingLines } from "../../../../src/api/operators/backup-lines.ts";
 import { type BackupOptions, backUp } from "../../../../src/backup/back-up.ts";
 import { CHORE_WAIT_MS } from "../../../../src/backup/continuous/chore.ts";
 import { Rounds } from "../../../../src/backup/continuous/rounds.ts";
+import { TargetFull } from "../../../../src/backup/full-target.ts";
 import { type RestoreOptions, restore } from "../../../../src/backup/restore.ts";
 import type { Target } from "../../../../src/backup/target.ts";
 import type { Cask } from "../../../../src/client/cask-on-node.ts";
@@ -174,7 +175,7 @@ export class BackupProcess {
       },
       put: async (path, chunks) => {
         if (path.startsWith("contents/")) {
-          if (this.isTargetFull) throw new CaskError("STORAGE_FAILED", "the target is full");
+          if (this.isTargetFull) throw new TargetFull("the target is full");
           return begin("put", path).put(path, chunks); // concurrent, so a point here could not be replayed
         }
         await point("before put", path);
