@@ -8,7 +8,7 @@ import { pathTo } from "../protocol/routes.ts";
 const RENEW_MS = 60_000;
 const ID_BYTES = 8;
 
-type Report = Omit<BackupState, "id">;
+type Report = Omit<BackupState, "id"> & { readonly secondWriter?: true | undefined };
 
 export interface AnnouncementOptions {
   readonly cask: Cask;
@@ -22,14 +22,23 @@ export interface AnnouncementOptions {
   readonly onNote?: ((text: string) => void) | undefined;
 }
 
+interface SnapshotOutcome {
+  readonly problems: number;
+  readonly shrunk?: boolean;
+  readonly rolledBack?: true;
+  readonly secondWriter?: true;
+}
+
 /** Like `whileHeld`, and reports the new snapshot for the dashboard. */
-export function whileAnnounced<
-  T extends { readonly problems: number; readonly shrunk?: boolean; readonly rolledBack?: true },
->(options: AnnouncementOptions, work: () => Promise<T>): Promise<T> {
-  return whileHeld(options, work, ({ problems, shrunk, rolledBack }) => ({
+export function whileAnnounced<T extends SnapshotOutcome>(
+  options: AnnouncementOptions,
+  work: () => Promise<T>,
+): Promise<T> {
+  return whileHeld(options, work, ({ problems, shrunk, rolledBack, secondWriter }) => ({
     state: "saved",
     problems,
-    shrunk: shrunk || rolledBack,
+    shrunk: shrunk || rolledBack || secondWriter,
+    secondWriter,
   }));
 }
 
@@ -78,10 +87,11 @@ export async function announceFailure(options: AnnouncementOptions): Promise<voi
 function newReporter({ cask, label, isEncrypted = false, everySeconds, onNote }: AnnouncementOptions) {
   const id = new SystemRandom().hex(ID_BYTES);
   const query = label === undefined ? "" : `?target=${encodeURIComponent(label)}&encrypted=${isEncrypted}`;
-  const report = (state: Report) => {
+  const report = ({ secondWriter, ...state }: Report) => {
+    const suffix = query && secondWriter ? `${query}&second_writer` : query;
     const text = JSON.stringify({ id, every_seconds: everySeconds, ...state });
     const body = () => new Blob([text], { type: "application/json" });
-    return cask.requests.json(pathTo("backup-state") + query, { method: "POST", body });
+    return cask.requests.json(pathTo("backup-state") + suffix, { method: "POST", body });
   };
   const warn = (error: unknown) => onNote?.(`the cluster did not record this backup: ${messageOf(error)}`);
   return { report, warn };

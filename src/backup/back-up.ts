@@ -5,6 +5,7 @@ import { formatCount } from "../core/format.ts";
 import { type AnnouncementOptions, announceFailure, whileAnnounced } from "./announcement.ts";
 import { folderOf, lastOfEachWriter, listBlobLists } from "./changes/blob-lists.ts";
 import { findRollback } from "./changes/rollback.ts";
+import { isOvertaken } from "./changes/second-writer.ts";
 import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, positionOf } from "./cluster-lists.ts";
 import { Contents } from "./contents.ts";
@@ -13,7 +14,7 @@ import { keepMissingBlobs } from "./missing-blobs.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
 import { type Header, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
 import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
-import { describeRollbacks } from "./snapshots/losses.ts";
+import { describeRollbacks, lastSecondWriterReport, SECOND_WRITER } from "./snapshots/losses.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { findOwnCluster } from "./snapshots/own-cluster.ts";
 import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
@@ -31,6 +32,8 @@ export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "
   readonly knownSnapshots?: readonly CatalogEntry[];
   /** The operator accepts that the cluster lacks objects or blobs of earlier snapshots (`--accept-loss`). */
   readonly acceptsLoss?: boolean | undefined;
+  /** The caller has seen a second writer, and the snapshot must record that. */
+  readonly seesSecondWriter?: boolean;
 }
 
 export interface BackupResult {
@@ -47,6 +50,8 @@ export interface BackupResult {
   readonly shrunk: boolean;
   /** The backup has changes that the cluster lost by a rollback of its disks, and nobody has accepted that. */
   readonly rolledBack?: true;
+  /** Another cluster with the same history has written to the target, and nobody has accepted that. */
+  readonly secondWriter?: true;
   /** Why blobs that were stored by their hash may be missing. The list of objects is complete even then. */
   readonly unverified?: string;
 }
@@ -117,8 +122,8 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       acceptsLoss: isAccepted,
     });
     const lastWithPosition = ownSnapshots.findLast(({ position }) => position);
-    const rolledBackFrom =
-      lastWithPosition && !isAccepted ? await findRollback(cask, target, lastWithPosition) : undefined;
+    const lacked = lastWithPosition && !isAccepted ? await findRollback(cask, target, lastWithPosition) : undefined;
+    const seesSecondWriter = options.seesSecondWriter || (lacked && (await isOvertaken(cask, target, ownSnapshots)));
     const listedMs = clock.wallMs();
     const metadata = await lists.metadata();
     const lines = await lists.copy(saver.saveAll(metadata, blobs));
@@ -130,7 +135,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       position: (await positionOf(metadata))?.position,
       blobLists: lastOfEachWriter(blobLists),
       listedMs,
-      rolledBackFrom,
+      ...(seesSecondWriter ? { secondWriter: true as const } : { rolledBackFrom: lacked }),
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
     };
     await writeSnapshot(target, snapshot, lock.guard(lines), header);
@@ -139,13 +144,12 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
     }
     noteCaveats(header, catalog, options);
-    const rollbacks = describeRollbacks([...ownSnapshots, { ...header, name: snapshot, isEmpty: false }]);
-    for (const text of rollbacks) onNote?.(`WARNING: ${text}. Afterwards, run "cask backup" once with --accept-loss`);
+    const warnings = noteWarnings({ ...header, name: snapshot, isEmpty: false }, ownSnapshots, options);
     return {
       snapshot,
       ...saver.result(),
       shrunk: header.shrunk === true,
-      ...(rollbacks.length > 0 && { rolledBack: true as const }),
+      ...warnings,
       ...(unverified && { unverified }),
     };
   });
@@ -172,10 +176,26 @@ function noteCaveats(header: Header, catalog: readonly CatalogEntry[], { onNote 
         'If it has replaced that cluster, run "cask backup" once with --accept-loss',
     );
   }
-  if (header.shrunk) {
-    const isOwn = catalog.some(({ name, cluster }) => name === header.previous && cluster === header.cluster);
-    onNote?.(lossAdvice(`${header.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));
+}
+
+/** `own`: the cluster's earlier snapshots. */
+function noteWarnings(
+  made: CatalogEntry,
+  own: readonly CatalogEntry[],
+  { onNote }: BackupOptions,
+): Pick<BackupResult, "rolledBack" | "secondWriter"> {
+  // What seems to be lost may be the objects of the second writer, so no restore is advised.
+  if (lastSecondWriterReport([...own, made])) {
+    onNote?.(`WARNING: ${SECOND_WRITER}. Then run "cask backup" once with --accept-loss`);
+    return { secondWriter: true };
   }
+  if (made.shrunk) {
+    const isOwn = own.some(({ name, cluster }) => name === made.previous && cluster === made.cluster);
+    onNote?.(lossAdvice(`${made.previous}${isOwn ? "" : " (from another cluster, or from lost disks)"}`));
+  }
+  const rollbacks = describeRollbacks([...own, made]);
+  for (const text of rollbacks) onNote?.(`WARNING: ${text}. Afterwards, run "cask backup" once with --accept-loss`);
+  return rollbacks.length > 0 ? { rolledBack: true } : {};
 }
 
 function lossAdvice(previous: string): string {

@@ -10,6 +10,8 @@ export interface ClusterInfo {
   readonly clock: Clock;
   /** The ids of the cluster's volumes. A node of version 0.2 reports none. */
   readonly volumes: readonly string[];
+  /** Changes with each snapshot of the cluster. It is undefined while a backup runs, and for nodes up to 0.9. */
+  readonly backupsEnded: string | undefined;
   readonly encryptedBackup: EncryptedBackup | undefined;
 }
 
@@ -17,6 +19,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
   const {
     time_ms: timeMs = own.wallMs(),
     volumes = [],
+    backups_ended: backupsEnded,
     encrypted_target: encryptedTarget,
     has_seen_key: hasSeenKey = false,
   } = await cask.requests
@@ -33,7 +36,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     timer: (ms, then) => own.timer(ms, then),
   };
   const encryptedBackup = encryptedTarget === undefined ? undefined : { target: encryptedTarget, hasSeenKey };
-  return { clock, volumes, encryptedBackup };
+  return { clock, volumes, backupsEnded, encryptedBackup };
 }
 
 /**

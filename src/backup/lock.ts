@@ -3,7 +3,7 @@ import type { Clock } from "../core/async/clock.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
 import { SUFFIX } from "./encryption/target-key.ts";
-import { type Target, unlistedFile } from "./target.ts";
+import { type Target, unfoundFile, unlistedFile } from "./target.ts";
 
 const LOCKS = "locks/";
 /** Matches only cask's locks, because file managers and NFS leave other files in the folder. */
@@ -122,6 +122,8 @@ export class Lock {
   private async read(path: string): Promise<Holder | null> {
     const chunks = (await this.target.get(path)) ?? (await this.target.get(path));
     if (!chunks && this.purpose === "removal") {
+      // A target that still lists the lock is at fault, and waiting for the other process would not help.
+      for await (const listed of this.target.list(LOCKS)) if (listed === path) throw unfoundFile(this.target, path);
       throw new CaskError("PRECONDITION_FAILED", `another process may still hold ${path}`);
     }
     if (!chunks) return null;

@@ -48,6 +48,8 @@ export interface Header {
   readonly diverged?: true | undefined;
   /** An earlier state that has changes which the cluster has lost, as when its disks were put back from a copy. */
   readonly rolledBackFrom?: { readonly snapshot: string; readonly time: string } | undefined;
+  /** Another cluster with the same history, such as a clone of the drives, has saved states before this one. */
+  readonly secondWriter?: true | undefined;
   /** The snapshot lacks much of `previous`, and no operator has accepted that loss. */
   readonly shrunk?: true | undefined;
   /** After a second loss: a snapshot that had shrunk itself, and of which this one lacks much. */

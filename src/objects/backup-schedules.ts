@@ -14,7 +14,12 @@ interface Schedule {
   readonly everySeconds: number;
   /** When the first backup began. */
   readonly sinceMs: number;
-  readonly saved?: { readonly atMs: number; readonly problems: number; readonly shrunk: boolean };
+  readonly saved?: {
+    readonly atMs: number;
+    readonly problems: number;
+    readonly shrunk: boolean;
+    readonly hasSecondWriter?: true | undefined;
+  };
   /** Whether the last backup ended without a snapshot. */
   readonly hasFailed?: boolean;
 }
@@ -26,6 +31,7 @@ export interface ScheduleReport {
   readonly everySeconds?: number | null | undefined;
   readonly problems: number;
   readonly shrunk?: boolean | undefined;
+  readonly hasSecondWriter?: true | undefined;
 }
 
 /** An entry of `scheduled_backups` in `/status/`. */
@@ -39,6 +45,8 @@ export interface ScheduledBackup {
   readonly failed: boolean;
   readonly problems: number;
   readonly shrunk: boolean;
+  /** Only present if a second writer is the reason for `shrunk`. */
+  readonly second_writer?: true | undefined;
 }
 
 /** Keeps a record for each target of `cask backup --every`, so that a working job can't hide a failing one. */
@@ -54,7 +62,7 @@ export class BackupSchedules {
     const key = hash("sha1", target);
     const record = records.get(SCHEDULES, key);
     const former = record.state === "present" ? record.value.schedule : undefined;
-    const { state, problems, shrunk = false, everySeconds = former?.everySeconds } = report;
+    const { state, problems, shrunk = false, hasSecondWriter, everySeconds = former?.everySeconds } = report;
     if (everySeconds === undefined) return;
     if (everySeconds === null) return records.delete(SCHEDULES, key);
     const schedule: Schedule = {
@@ -63,7 +71,10 @@ export class BackupSchedules {
       target,
       everySeconds,
       ...(state === "failed" && { hasFailed: true }),
-      ...(state === "saved" && { hasFailed: false, saved: { atMs: clock.wallMs(), problems, shrunk } }),
+      ...(state === "saved" && {
+        hasFailed: false,
+        saved: { atMs: clock.wallMs(), problems, shrunk, hasSecondWriter },
+      }),
     };
     await records.put(SCHEDULES, key, { schedule });
   }
@@ -91,5 +102,6 @@ function statusOf(
     failed: hasFailed,
     problems: saved?.problems ?? 0,
     shrunk: saved?.shrunk ?? false,
+    second_writer: saved?.hasSecondWriter,
   };
 }

@@ -71,6 +71,8 @@ export interface ClusterState {
   readonly time_ms: number;
   /** The ids of the volumes of all members. */
   readonly volumes: readonly string[];
+  /** When the last snapshot ended. It is missing while a backup runs. */
+  readonly backups_ended?: string | undefined;
   /** The target of CASK_BACKUP, as the status names it, if the cluster has a password for it. */
   readonly encrypted_target?: string | undefined;
   /** Only with `encrypted_target`. See `EncryptedBackup`. */

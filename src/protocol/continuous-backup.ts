@@ -3,6 +3,14 @@
 import type { BackupSetting } from "../config/backup-setting.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 
+/** Outlasts the backup process, so that a restart does not end the warning about pruning. */
+export interface PruningState {
+  /** When pruning last succeeded, or had nothing to do. */
+  readonly succeededMs: number;
+  /** Why the last attempt has not succeeded, or null if it has. */
+  readonly obstacle: string | null;
+}
+
 /** Asks the backup process for one round. */
 export interface RoundRequest {
   readonly setting: BackupSetting;
@@ -14,6 +22,8 @@ export interface RoundRequest {
   readonly source: { readonly url: string; readonly token: string };
   /** Whether the target is known never to have held this cluster's backup. Only then may an empty target be filled. */
   readonly isNewTarget: boolean;
+  /** From the last `RoundResult`, on whichever node. */
+  readonly pruning?: PruningState | undefined;
 }
 
 /** The result of a round that found or made a snapshot of this cluster. */
@@ -26,8 +36,9 @@ export interface RoundResult {
   readonly snapshotMs: number | null;
   /** What needs the operator's attention. Another node would do no better. */
   readonly problem: string | null;
-  /** Whether `problem` reports that the cluster has lost much of what the backup has. */
+  /** Whether `problem` reports that the cluster lacks much of what the backup has, or that a second cluster has written to it. */
   readonly hasLoss?: boolean;
+  readonly pruning?: PruningState | undefined;
 }
 
 /** What a round has still to send, at most. A blob counts toward `bytes` only once its transfer has begun. */
@@ -59,7 +70,7 @@ export interface ContinuousBackupStatus {
   readonly unsent_bytes: number;
   readonly unsent_blobs: number;
   readonly overdue: boolean;
-  /** Only present while the cluster has shrunk, or its disks were rolled back. */
+  /** Only present while the cluster has shrunk, its disks were rolled back, or a second writer is reported. */
   readonly shrunk?: true;
   readonly error: string | null;
 }

@@ -9,6 +9,7 @@ import { BLOBS_MARKER, FORMAT_MARKER, listSnapshots, snapshotMs } from "../../sr
 import { findSnapshotWithBlob } from "../../src/backup/snapshots/find-snapshot.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfHex } from "../../src/core/key.ts";
+import type { PruningState } from "../../src/protocol/continuous-backup.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { BackupProcess } from "../support/sim/backup/backup-process.ts";
 import { Clients } from "../support/sim/backup/clients.ts";
@@ -59,6 +60,8 @@ describe("a round", () => {
     runner.requests.length = 0;
     await round();
     expect(runner.requests.splice(0)).toEqual(["list snapshots/"]);
+    await round();
+    expect(runner.requests.splice(0)).toEqual([expect.stringMatching(/^list changes/)]);
     for (let i = 0; i < 10; i++) await clients.put("docs", `new/${i}`);
     await round();
     expect(runner.requests).toHaveLength(8 + 2 * 10);
@@ -332,6 +335,43 @@ describe("a round", () => {
     });
     await runner.backUp({ acceptsLoss: true });
     expect((await round()).problem).toBeNull();
+  });
+
+  test.each([
+    ["a failing target", () => failTarget()],
+    ["a rule", () => Promise.reject(new CaskError("PRECONDITION_FAILED", "a backup is running"))],
+  ])("warns when %s has held pruning for two days, also after a restart", async (_reason, refuse) => {
+    const { site, target, newProcess, round } = await setUp();
+    for (let day = 0; day < 2; day++) await site.skip(DAY_MS + HOUR_MS).then(round);
+    const put = target.put.bind(target);
+    const refusing = jest
+      .spyOn(target, "put")
+      .mockImplementation((path, chunks) => (path.startsWith("locks/removal") ? refuse() : put(path, chunks)));
+    const { problem, pruning } = await site.skip(DAY_MS + HOUR_MS).then(round);
+    expect(problem).toBeNull();
+    expect((await newProcess().rounds.run(false, pruning)).problem).toBeNull();
+
+    await site.skip(DAY_MS + HOUR_MS);
+    const restarted = newProcess();
+    const warning = /^pruning has not succeeded for two days.*(has failed|is running)$/;
+    expect((await restarted.rounds.run(false, pruning)).problem).toMatch(warning);
+    refusing.mockRestore();
+    await site.skip(HOUR_MS);
+    expect((await restarted.rounds.run(false)).problem).toBeNull();
+  });
+
+  test("warns when each attempt to prune has been interrupted for two days", async () => {
+    const { site, runner, newProcess } = await setUp();
+    for (let day = 0; day < 3; day++) await site.skip(DAY_MS).then(() => runner.backUp());
+    const roundWithoutEnd = (pruning?: PruningState) => {
+      const process = newProcess();
+      interrupt(process, "after list contents", () => process.delayChore());
+      return process.rounds.run(false, pruning);
+    };
+    const { problem, pruning } = await roundWithoutEnd();
+    expect(problem).toBeNull();
+    await site.skip(2 * DAY_MS).then(() => runner.backUp());
+    expect((await roundWithoutEnd(pruning)).problem).toMatch(/not succeeded for two days.*has not finished/);
   });
 
   test("advises no restore to a cluster that has saved to the target, even if only another's snapshots are left", async () => {

@@ -86,7 +86,9 @@ describe("pruning deletes nothing", () => {
 
   test("if the lock of a backup gets 404", async () => {
     target.isUnfound = (path) => path.startsWith("locks/");
-    await expect(Lock.hold(memory, "backup", new SystemClock(), () => prune())).rejects.toThrow("may still hold");
+    await expect(Lock.hold(memory, "backup", new SystemClock(), () => prune())).rejects.toThrow(
+      "but does not find that file",
+    );
   });
 });
 

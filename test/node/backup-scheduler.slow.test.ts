@@ -1,6 +1,7 @@
 import { readBackupSetting } from "../../src/config/backup-setting.ts";
 import { Worker } from "../../src/core/async/worker.ts";
 import { BackupScheduler } from "../../src/node/backup/scheduler.ts";
+import type { PruningState, RoundResult } from "../../src/protocol/continuous-backup.ts";
 import { aboutBackup } from "../../src/serving/status/health/backup-notices.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { HOUR_MS, Site } from "../support/sim/backup/site.ts";
@@ -12,12 +13,14 @@ async function setUp(count: number) {
   const schedule = (run: NodeRun) => {
     const parts = run["parts"];
     const runner = {
-      round: jest.fn(async (_isNewTarget: boolean) => ({
-        savedUntilMs: site.nowMs,
-        blobsSavedUntilMs: site.nowMs,
-        snapshotMs: null,
-        problem: null,
-      })),
+      round: jest.fn(
+        async (_isNewTarget: boolean, _pruning?: PruningState): Promise<RoundResult> => ({
+          savedUntilMs: site.nowMs,
+          blobsSavedUntilMs: site.nowMs,
+          snapshotMs: null,
+          problem: null,
+        }),
+      ),
       stop: jest.fn(async () => undefined),
     };
     const setting = readBackupSetting("/backup every=1s");
@@ -42,7 +45,7 @@ async function setUp(count: number) {
 test("one node runs the rounds, even a long one, and all nodes show the result", async () => {
   const { first, second, third, pass } = await setUp(3);
   await pass(3_000);
-  expect(first.round.mock.calls.flat()).toEqual([true, false, false]);
+  expect(first.round.mock.calls.map(([isNewTarget]) => isNewTarget)).toEqual([true, false, false]);
   expect(third.status()).toMatchObject({
     runner: "n0",
     saved_until: expect.any(String),
@@ -64,7 +67,7 @@ test("the next node takes over from a runner that fails, and knows that the targ
   expect(third.status()).toMatchObject({ runner: "n0", error: "no route" });
   await pass(12_000);
   expect(third.status()).toMatchObject({ runner: "n1", error: null, overdue: false });
-  expect(second.round).toHaveBeenNthCalledWith(1, false);
+  expect(second.round).toHaveBeenNthCalledWith(1, false, undefined);
   expect(first.stop).toHaveBeenCalledTimes(1);
 });
 
@@ -92,6 +95,16 @@ test("the next node takes over from a dead runner", async () => {
   site.cluster.kill(site.first, "a crash", Number.POSITIVE_INFINITY);
   await pass(14_000);
   expect(third.status()).toMatchObject({ runner: "n1", overdue: false });
+});
+
+test("the next runner learns for how long pruning has not succeeded", async () => {
+  const { site, first, second, pass } = await setUp(3);
+  const pruning = { succeededMs: 1, obstacle: "a damaged snapshot" };
+  first.round.mockResolvedValue({ savedUntilMs: 1, blobsSavedUntilMs: 1, snapshotMs: 1, problem: null, pruning });
+  await pass(2_000);
+  site.cluster.kill(site.first, "a crash", Number.POSITIVE_INFINITY);
+  await pass(14_000);
+  expect(second.round).toHaveBeenNthCalledWith(1, false, pruning);
 });
 
 test("a backup whose snapshots fail is overdue, although its changes are saved", async () => {

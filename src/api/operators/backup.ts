@@ -71,6 +71,7 @@ export async function clusterState(
   const encrypted = encryptedBackup();
   return {
     ...(position !== undefined && { has_position: await objects.hasPosition(positionIn(position)) }),
+    backups_ended: Number.isFinite(objects.backups.heldSinceMs()) ? undefined : objects.backups.last()?.ended,
     encrypted_target: encrypted?.target,
     has_seen_key: encrypted?.hasSeenKey,
     time_ms: objects.backups.wallMs(),
@@ -177,16 +178,18 @@ export async function restoreLine(context: OperatorContext, body: LineAndBytes, 
   }
 }
 
-/** `POST /backup-state/`. The target and its encryption are in the query, because nodes before 0.6 refuse unknown fields. */
+/** `POST /backup-state/`. What is known of the target is in the query, because nodes before 0.6 refuse unknown fields. */
 export async function noteState({ objects }: OperatorContext, body: unknown, query: Record<string, unknown>) {
   const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(body);
   const { target } = query;
   const isEncrypted = "encrypted" in query ? query["encrypted"] === "true" : undefined;
+  const hasSecondWriter = "second_writer" in query || undefined;
   const nodes = await objects.noteBackup(async (backups) => {
-    if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk, isEncrypted });
+    if (state === "saved") await backups.noteSaved({ problems, everySeconds, shrunk, isEncrypted, hasSecondWriter });
     else if (everySeconds === null) await backups.expectNoMore();
     await (state === "running" ? backups.hold(id) : backups.release(id));
-    if (typeof target === "string") await backups.schedules.note(target, { state, problems, everySeconds, shrunk });
+    if (typeof target === "string")
+      await backups.schedules.note(target, { state, problems, everySeconds, shrunk, hasSecondWriter });
   });
   return { nodes };
 }

@@ -24,7 +24,7 @@ export async function findRollback(
   return { snapshot: snapshot.name, time: new Date(untilMs).toISOString() };
 }
 
-async function lastStateOf(target: Target, snapshot: CatalogEntry) {
+export async function lastStateOf(target: Target, snapshot: CatalogEntry) {
   for (const file of (await listChanges(target, snapshot.name)).toReversed()) {
     const header = await verifyChanges(target, file).catch(ignoring("CORRUPT", "NOT_FOUND"));
     if (header) return { position: header.position, timeMs: changeMs(file) };

@@ -1,7 +1,7 @@
 import type { Cask } from "../../client/cask-on-node.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import type { RateLimit } from "../../core/async/rate-limit.ts";
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
 import { SystemRandom } from "../../core/random.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { ListingPosition } from "../../protocol/backup.ts";
@@ -13,10 +13,12 @@ import {
   changeName,
   changePath,
   listChanges,
+  verifyChanges,
   writeChanges,
 } from "../changes/change-file.ts";
 import { findRollback } from "../changes/rollback.ts";
 import { SavedVersions } from "../changes/saved-versions.ts";
+import { isForeign, SecondWriterFound } from "../changes/second-writer.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
 import { Contents } from "../contents.ts";
 import { hasData } from "../lines.ts";
@@ -72,6 +74,8 @@ export class ChangeWriter {
   private head: Head | undefined;
   private isSnapshotVerified = false;
   private savedVersions = new SavedVersions();
+  /** The names in the last listing of change files, which are all from this cluster. */
+  private examined = new Set<string>();
 
   constructor(snapshot: CatalogEntry, position: Vector) {
     this.snapshot = snapshot;
@@ -83,7 +87,7 @@ export class ChangeWriter {
     const { cask, target, clock, onNote } = context;
     const probe = await this.probe(context);
     const { head } = this;
-    if (head && !head.isInDoubt && !probe.hasChangedKeys && probe.digest === head.digest) {
+    if (head && hasAll(head, probe)) {
       this.head = { ...head, position: probe.position };
       return { unreadable: 0, hasVersions: false };
     }
@@ -94,6 +98,21 @@ export class ChangeWriter {
       return whileHeld({ cask, clock, onNote }, write);
     };
     return Lock.hold(target, "backup", clock, work, context.shared.locks);
+  }
+
+  /** Whether there is nothing to save, and the target still has this writer's last file. Sends it at most one request. */
+  async isUpToDate(context: RoundContext): Promise<boolean> {
+    const { head } = this;
+    const probe = head && (await probeSince(context.cask, head.position).catch(ignoring("CURSOR_EXPIRED")));
+    if (!head || !probe || !hasAll(head, probe)) return false;
+    try {
+      const recent = await this.listRecent(context);
+      return recent.some(({ name }) => name === head.chain.at(-1)?.name);
+    } catch (error) {
+      if (!(error instanceof SecondWriterFound)) throw error;
+      this.head = { ...head, isInDoubt: true }; // so `save` looks too
+      return false;
+    }
   }
 
   /** Finds out whether anything has changed since the head, or since the snapshot if the node can't go on from the head. */
@@ -132,13 +151,27 @@ export class ChangeWriter {
     this.isSnapshotVerified = true;
   }
 
+  /** Lists the change files since the head's chain began, or all. Rejects with `SecondWriterFound`. */
+  private async listRecent({ cask, target }: RoundContext): Promise<ChangeFile[]> {
+    const chain = this.head?.chain.map(({ name }) => name);
+    const recent = await listChanges(target, this.snapshot.name, chain?.[0]);
+    if (!chain) return recent;
+    for (const file of recent) {
+      if (chain.includes(file.name) || this.examined.has(file.name)) continue;
+      const header = await verifyChanges(target, file).catch(ignoring("CORRUPT", "NOT_FOUND"));
+      if (await isForeign(cask, header?.position)) throw new SecondWriterFound();
+    }
+    this.examined = new Set(recent.map(({ name }) => name));
+    return recent;
+  }
+
   private async writeFile(
     context: RoundContext,
     { lock, lists, probe }: { readonly lock: Lock; readonly lists: ClusterLists; readonly probe: Probe },
   ): Promise<SavedChanges> {
     const { target, clock, rate, shared } = context;
-    const { head, snapshot } = this;
-    const recent = await listChanges(target, snapshot.name, head?.chain[0]?.name);
+    const { head } = this;
+    const recent = await this.listRecent(context);
     const isInTarget = (file: ChangeFile) => recent.some(({ name }) => name === file.name);
     const isIntact = head?.chain.every(isInTarget);
     // The contents that only a lost file named may have been pruned.
@@ -180,6 +213,10 @@ export class ChangeWriter {
     const timeMs = Math.max(nowMs, 1 + (newest ? changeMs(newest) : stateMsOf(snapshot)));
     return { snapshot: snapshot.name, name: changeName(timeMs, new SystemRandom().hex(SUFFIX_BYTES)) };
   }
+}
+
+function hasAll(head: Head, probe: Probe): boolean {
+  return !head.isInDoubt && !probe.hasChangedKeys && probe.digest === head.digest;
 }
 
 /** Reads a listing of changes only as far as its first object key. */

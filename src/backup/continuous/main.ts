@@ -66,7 +66,7 @@ async function runRound(request: RoundRequest): Promise<void> {
   try {
     if (request.setting.target.startsWith("s3:")) establishTrust(request.authoritiesPath, [request.setting.target]);
     rounds ??= createRounds(request);
-    tell({ kind: "finished", result: await rounds.run(request.isNewTarget).finally(reportUnsent) });
+    tell({ kind: "finished", result: await rounds.run(request.isNewTarget, request.pruning).finally(reportUnsent) });
   } catch (error) {
     tell({ kind: "failed", error: messageOf(error) });
   } finally {

@@ -6,25 +6,26 @@ import { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { DAY_MS } from "../../core/limits.ts";
-import type { RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
+import type { PruningState, RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
 import { backUp } from "../back-up.ts";
 import { Backlog } from "../backlog.ts";
 import { writeFormatMarker } from "../changes/change-file.ts";
+import { isOvertaken, mustGiveWay, SecondWriterFound } from "../changes/second-writer.ts";
 import { fetchClusterInfo } from "../cluster-info.ts";
 import { KeyFileLost } from "../encryption/unlock.ts";
 import { isTargetFull, withAdviceIfFull } from "../full-target.ts";
-import { type RemovalOptions, removeOld } from "../keep.ts";
 import { assertIntended } from "../new-target.ts";
-import { MIN_AGE_MS } from "../retention.ts";
 import { SharedTarget } from "../shared-target.ts";
 import { BLOBS_MARKER, FORMAT_MARKER, SNAPSHOTS, snapshotMs } from "../snapshot.ts";
 import { type CatalogEntry, readCatalog, snapshotsOf } from "../snapshots/catalog.ts";
-import { describeRollbacks, lastLoss } from "../snapshots/losses.ts";
+import { describeRollbacks, lastLoss, lastSecondWriterReport, SECOND_WRITER } from "../snapshots/losses.ts";
 import { findOwnCluster } from "../snapshots/own-cluster.ts";
+import { describeRunningRelative } from "../snapshots/relatives.ts";
 import type { Target } from "../target.ts";
 import { BlobWriter } from "./blob-writer.ts";
 import { ChangeWriter, type RoundContext } from "./change-writer.ts";
 import { Chore } from "./chore.ts";
+import { Pruner } from "./pruner.ts";
 
 const HOUR_MS = 3_600_000;
 /** The first partial snapshot is repeated this soon, before a brief fault makes the backup overdue. */
@@ -45,6 +46,8 @@ export interface RoundsOptions {
 interface Round extends RoundContext {
   /** The ids of the cluster's volumes. */
   readonly volumes: readonly string[];
+  /** See `ClusterInfo`. */
+  readonly backupsEnded: string | undefined;
 }
 
 /** The snapshots in the target, as the last listing showed them. */
@@ -65,7 +68,7 @@ type CatchUp =
   /** All but some unreadable objects are saved. */
   | { readonly state: "incomplete"; readonly problem: string }
   /** No changes can be saved without a new snapshot. */
-  | { readonly state: "blocked"; readonly problem: string };
+  | { readonly state: "blocked"; readonly problem: string; readonly seesSecondWriter?: boolean };
 
 /** The rounds of a continuous backup. Each saves the changes and new blobs, and starts a snapshot or pruning if that is due. */
 export class Rounds {
@@ -80,11 +83,14 @@ export class Rounds {
   /** Limits the snapshots that an expired position forces. */
   private readonly forcedSnapshots = new Chore();
   private readonly dailySnapshots = new Chore();
-  private readonly pruning = new Chore();
+  private readonly pruner: Pruner;
+  /** Set if the last round has listed the snapshots, and found nothing to save. See `ClusterInfo.backupsEnded`. */
+  private quietSince: string | undefined;
 
   constructor(options: RoundsOptions) {
     this.options = options;
     this.rate = new RateLimit(options.setting.bytesPerSecond, options.clock);
+    this.pruner = new Pruner({ keep: options.setting.keep, acceptAdvice: () => this.acceptAdvice() });
   }
 
   /** What is still to send, or what the last round left when it failed. */
@@ -93,10 +99,11 @@ export class Rounds {
     return { bytes: bytes + this.roundBacklog.bytes, blobs: blobs + this.roundBacklog.blobs };
   }
 
-  /** Runs one round. `isNewTarget`: see `RoundRequest`. Rejects if the target or the cluster fails. */
-  async run(isNewTarget: boolean): Promise<RoundResult> {
+  /** Runs one round. `RoundRequest` explains the arguments. Rejects if the target or the cluster fails. */
+  async run(isNewTarget: boolean, pruning?: PruningState): Promise<RoundResult> {
+    this.pruner.resume(pruning);
     const { cask, signal, onNote, openTarget } = this.options;
-    const { clock, volumes } = await fetchClusterInfo(cask, this.options.clock);
+    const { clock, volumes, backupsEnded } = await fetchClusterInfo(cask, this.options.clock);
     this.target ??= openTarget();
     const { target, shared, rate, roundBacklog: backlog } = this;
     let problems = 0;
@@ -105,7 +112,7 @@ export class Rounds {
     };
     try {
       return await this.runWith(
-        { cask, target, shared, backlog, clock, volumes, rate, signal, onNote, onProblem },
+        { cask, target, shared, backlog, clock, volumes, backupsEnded, rate, signal, onNote, onProblem },
         isNewTarget,
       );
     } catch (error) {
@@ -131,21 +138,25 @@ export class Rounds {
 
   /** Resolves when the work that rounds have left running has ended. */
   async choresEnded(): Promise<void> {
-    const chores = [this.dailySnapshots, this.pruning, this.blobs.searches, this.blobs.sending];
+    const chores = [this.dailySnapshots, this.pruner.chore, this.blobs.searches, this.blobs.sending];
     await Promise.all(chores.map(({ running }) => running));
   }
 
   private async runWith(round: Round, isNewTarget: boolean): Promise<RoundResult> {
     // A chore that ends during this round outdates its inventory, so no other one may start from that.
-    const isBusy = Boolean(this.dailySnapshots.running ?? this.pruning.running);
+    const isBusy = Boolean(this.dailySnapshots.running ?? this.pruner.chore.running);
     this.releaseReservations();
     let startedMs = round.clock.wallMs();
-    let inventory = await this.takeInventory(round);
+    const unchanged = await this.inventoryIfQuiet(round);
+    let inventory = unchanged ?? (await this.takeInventory(round));
     this.assertMayWrite(inventory, isNewTarget);
+    if (await mustGiveWay(round.cask, inventory.own)) {
+      throw new CaskError("PRECONDITION_FAILED", `nothing is saved, because ${this.secondWriterAdvice()}`);
+    }
     let catchUp: CatchUp;
     try {
       // Changes come first, so that they are safe while a snapshot takes long, and if it fails.
-      catchUp = await this.catchUp(round, inventory, startedMs);
+      catchUp = await this.catchUp(round, inventory, startedMs, { isUnchanged: unchanged !== undefined });
       if (!isBusy && (await this.makeSnapshotIfDue(round, inventory, catchUp))) {
         startedMs = round.clock.wallMs();
         inventory = await this.takeInventory(round);
@@ -156,25 +167,47 @@ export class Rounds {
       throw error;
     }
     this.roundBacklog.bytes = 0;
+    const isQuiet = catchUp.state === "complete" && !catchUp.hasData && !this.blobs.needsReservations;
+    if (isQuiet && !unchanged) this.quietSince = round.backupsEnded;
     const isUnfinished = catchUp.state !== "complete" || this.blobs.isUnfinished;
     if (!isBusy) await this.pruneIfDue(round, inventory, { keepsUnnamed: isUnfinished });
-    const choreProblem = this.dailySnapshots.problem ?? this.blobs.problem ?? this.pruning.problem;
+    const choreProblem = this.dailySnapshots.problem ?? this.blobs.problem;
     const failure = catchUp.state === "complete" ? choreProblem : catchUp.problem;
     // A loss may be reported for weeks, so it must not hide a failure.
     const loss = this.lossIn(inventory);
-    const warning = loss ?? this.heldPruningIn(inventory);
+    const nowMs = round.clock.wallMs();
+    const relative = describeRunningRelative(inventory.catalog, inventory.own, nowMs);
+    const problems = [failure, loss, relative, this.pruner.warning(nowMs)].filter((problem) => problem !== null);
     return {
       savedUntilMs: catchUp.state === "complete" ? catchUp.savedUntilMs : null,
       blobsSavedUntilMs: this.blobs.savedUntilMs,
       snapshotMs: completeSnapshotMs(inventory),
-      problem: failure && warning ? `${failure}. Also, ${warning}` : (failure ?? warning),
+      problem: problems.join(". Also, ") || null,
       hasLoss: loss !== null,
+      pruning: this.pruner.report(),
     };
   }
 
   /** Must be called only while no change file is being written. */
   private releaseReservations(): void {
-    if (!this.pruning.running && !this.blobs.needsReservations) this.shared.releaseAll();
+    if (!this.pruner.chore.running && !this.blobs.needsReservations) this.shared.releaseAll();
+  }
+
+  /**
+   * An idle round sends the target one request. A second writer may show among the snapshots or among the change files, so
+   * idle rounds list the two in turns. Returns the last inventory if it is the turn of the change files, and if neither they
+   * nor the cluster have anything new.
+   */
+  private async inventoryIfQuiet(round: Round): Promise<Inventory | undefined> {
+    const { inventory, quietSince } = this;
+    this.quietSince = undefined;
+    if (!inventory?.writer || quietSince === undefined || quietSince !== round.backupsEnded) return undefined;
+    if (this.isSnapshotOutdated(round, inventory)) return undefined;
+    return (await inventory.writer.isUpToDate(round)) ? inventory : undefined;
+  }
+
+  private isSnapshotOutdated({ clock }: Round, { own }: Inventory): boolean {
+    return isOutdated(own, clock.wallMs() + this.options.setting.everyMs / 2);
   }
 
   /** Costs one request, or two for an encrypted target, unless somebody has added or removed a snapshot. */
@@ -221,8 +254,15 @@ export class Rounds {
   }
 
   /** Blobs are saved as of the same time as the changes, so that one `--at` finds both. */
-  private async catchUp(round: Round, inventory: Inventory, startedMs: number): Promise<CatchUp> {
-    const changes = await this.saveChanges(round, inventory, startedMs);
+  private async catchUp(
+    round: Round,
+    inventory: Inventory,
+    startedMs: number,
+    { isUnchanged = false } = {},
+  ): Promise<CatchUp> {
+    const changes: CatchUp = isUnchanged
+      ? { state: "complete", hasData: false, savedUntilMs: startedMs }
+      : await this.saveChanges(round, inventory, startedMs);
     const newest = inventory.own.at(-1);
     if (!newest) return changes;
     const isComplete = changes.state === "complete";
@@ -248,26 +288,30 @@ export class Rounds {
       return { state: "incomplete", problem: `${formatCount(lacking, "object")} could not be read. ${advice}` };
     } catch (error) {
       if (!hasCode(error, "CURSOR_EXPIRED")) throw error;
-      return { state: "blocked", problem: `${error.message}, which follows within an hour` };
+      const seesSecondWriter = error instanceof SecondWriterFound || (await isOvertaken(round.cask, round.target, own));
+      return { state: "blocked", problem: `${error.message}, which follows within an hour`, seesSecondWriter };
     }
   }
 
-  /** Makes the snapshot without which the backup can't go on. Returns false if that was needed within the last hour too. */
-  private async unblock(round: Round, { writer }: Inventory): Promise<boolean> {
-    if (writer && !this.forcedSnapshots.isDue(round.clock)) return false;
-    await this.makeSnapshot(round);
+  /**
+   * Makes the snapshot without which the backup can't go on. Returns false if that was needed within the last hour too.
+   * A second writer is recorded at once, because until then the newest state in the backup is that one's.
+   */
+  private async unblock(round: Round, { writer }: Inventory, { seesSecondWriter = false }): Promise<boolean> {
+    if (writer && !seesSecondWriter && !this.forcedSnapshots.isDue(round.clock)) return false;
+    await this.makeSnapshot(round, { seesSecondWriter });
     if (writer) this.forcedSnapshots.postpone(round.clock, HOUR_MS);
     return true;
   }
 
   /** Returns whether there is a new snapshot. If the former one still works, it neither rejects nor waits for long. */
   private async makeSnapshotIfDue(round: Round, inventory: Inventory, catchUp: CatchUp): Promise<boolean> {
-    if (catchUp.state === "blocked") return this.unblock(round, inventory);
+    if (catchUp.state === "blocked") return this.unblock(round, inventory, catchUp);
     const { own } = inventory;
     const { clock } = round;
     // No loss would show against an empty snapshot, so it is replaced as soon as there are objects.
     const isOutgrown = own.at(-1)?.isEmpty && catchUp.state === "complete" && catchUp.hasData;
-    if (!isOutgrown && !isOutdated(own, clock.wallMs() + this.options.setting.everyMs / 2)) {
+    if (!isOutgrown && !this.isSnapshotOutdated(round, inventory)) {
       this.dailySnapshots.problem = null;
       return false;
     }
@@ -280,11 +324,12 @@ export class Rounds {
     return (await this.dailySnapshots.start(clock, work)) && this.dailySnapshots.problem === null;
   }
 
-  private async makeSnapshot(round: Round): Promise<void> {
+  private async makeSnapshot(round: Round, { seesSecondWriter = false } = {}): Promise<void> {
     const { target, endpoint, bytesPerSecond } = this.options.setting;
     const { snapshot, files, sentBytes } = await backUp({
       ...round,
       bytesPerSecond,
+      seesSecondWriter,
       knownSnapshots: this.inventory?.catalog ?? [],
       label: targetLabel(target, endpoint),
     });
@@ -300,7 +345,6 @@ export class Rounds {
    */
   private async makeRoom(round: Round, inventory: Inventory, error: Error): Promise<void> {
     await this.pruneIfDue(round, inventory, { keepsUnnamed: !isTargetFull(error) });
-    this.pruning.problem = null;
   }
 
   private async pruneIfDue(
@@ -308,33 +352,15 @@ export class Rounds {
     { catalog, own }: Inventory,
     { keepsUnnamed }: { readonly keepsUnnamed: boolean },
   ): Promise<void> {
-    const newest = own.at(-1);
-    const hasOld = newest && own.some(({ name }) => snapshotMs(newest.name) - snapshotMs(name) >= MIN_AGE_MS);
-    if (!hasOld || this.dailySnapshots.running || !this.pruning.isDue(round.clock)) return;
-    await this.pruning.start(round.clock, () =>
-      this.prune(round, { after: newest.name, knownSnapshots: catalog, keepsUnnamed }),
-    );
-  }
-
-  private async prune({ target, shared, clock, onNote }: Round, options: RemovalOptions): Promise<void> {
-    const { setting, signal } = this.options;
-    try {
-      const removed = await removeOld(target, setting.keep, { ...options, shared, clock, signal, onNote });
-      onNote(
-        `removed ${formatCount(removed.snapshots, "old snapshot")} and ${formatCount(removed.contents, "content")}`,
-      );
-      this.pruning.postpone(clock, options.keepsUnnamed ? HOUR_MS : DAY_MS);
-    } catch (error) {
-      const text = `old snapshots stay: ${messageOf(withAdviceIfFull(error, "keep="))}`;
-      const isByRule = hasCode(error, "PRECONDITION_FAILED");
-      if (isByRule) onNote(text);
-      this.pruning.postpone(clock, HOUR_MS, isByRule ? null : text);
-    }
+    if (this.dailySnapshots.running) return;
+    await this.pruner.startIfDue(round, own, { knownSnapshots: catalog, keepsUnnamed });
   }
 
   private lossIn({ own }: Inventory): string | null {
     const newest = own.at(-1);
     if (!newest) return null;
+    // What seems to be lost may be the objects of the second writer, so no restore is advised.
+    if (lastSecondWriterReport(own)) return this.secondWriterAdvice();
     const losses = describeRollbacks(own).slice(-1);
     if (newest.shrunk && !lastLoss(own)?.rolledBackFrom) {
       losses.push(
@@ -343,18 +369,15 @@ export class Rounds {
       );
     }
     if (losses.length === 0) return null;
-    return `${losses.join(". Also, ")}. Afterwards, or if that was intended, run "${this.command("backup")} --accept-loss"${this.neededVariables()}`;
+    return `${losses.join(". Also, ")}. Afterwards, or if that was intended, ${this.acceptAdvice()}`;
   }
 
-  /** The warning about a loss ends when the objects are back or replaced, but pruning still waits for the operator. */
-  private heldPruningIn({ own }: Inventory): string | null {
-    const loss = lastLoss(own);
-    const newest = own.at(-1);
-    if (!loss || !newest || snapshotMs(newest.name) - snapshotMs(loss.name) < MIN_AGE_MS) return null;
-    return (
-      `no state up to ${loss.name} is pruned, because that snapshot showed a loss. ` +
-      `If you need nothing more from them, run "${this.command("backup")} --accept-loss"${this.neededVariables()}`
-    );
+  private secondWriterAdvice(): string {
+    return `${SECOND_WRITER}. Then, for the cluster that owns the backup, ${this.acceptAdvice()}`;
+  }
+
+  private acceptAdvice(): string {
+    return `run "${this.command("backup")} --accept-loss"${this.neededVariables()}`;
   }
 
   /**

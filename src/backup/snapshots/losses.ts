@@ -18,12 +18,13 @@ export function sinceAccepted<Entry extends CatalogEntry>(own: readonly Entry[])
   return own.filter(({ number }) => number >= acceptedNumber);
 }
 
-/** Returns the snapshot that noticed the last loss or rollback, unless an operator has accepted that. */
+/** Returns the snapshot that noticed the last loss, rollback or second writer, unless an operator has accepted that. */
 export function lastLoss(own: readonly CatalogEntry[]): CatalogEntry | undefined {
-  return sinceAccepted(own).findLast(({ shrunk, previous, shrunkAgainFrom, rolledBackFrom }, index, entries) => {
+  return sinceAccepted(own).findLast((entry, index, entries) => {
+    const { shrunk, previous, shrunkAgainFrom, rolledBackFrom, secondWriter } = entry;
     const before = entries[index - 1];
     const isKnownLoss = before?.shrunk && before.previous === previous;
-    return (shrunk && !isKnownLoss) || shrunkAgainFrom || rolledBackFrom;
+    return (shrunk && !isKnownLoss) || shrunkAgainFrom || rolledBackFrom || secondWriter;
   });
 }
 
@@ -67,8 +68,21 @@ async function hasShrunkSince(target: Target, { name }: CatalogEntry, now: NewSn
   return (await compare(readSnapshot(target, name), now)).hasShrunk;
 }
 
-/** Describes the states that the cluster has lost by a rollback of its disks. */
+/** Returns the last snapshot that noticed a second writer, unless an operator has accepted that. */
+export function lastSecondWriterReport(own: readonly CatalogEntry[]): CatalogEntry | undefined {
+  return sinceAccepted(own).findLast(({ secondWriter }) => secondWriter);
+}
+
+export const SECOND_WRITER =
+  "a second writer has saved its states in this backup, probably a clone of the cluster's drives. " +
+  "Remove CASK_BACKUP and any backup job from the clone";
+
+/**
+ * Describes the states that the cluster has lost by a rollback of its disks. Returns none beside a second writer, because
+ * they may be that one's states.
+ */
 export function describeRollbacks(own: readonly CatalogEntry[]): string[] {
+  if (lastSecondWriterReport(own)) return [];
   const lost = sinceAccepted(own).flatMap(({ rolledBackFrom }) => rolledBackFrom ?? []);
   return lost.map(
     ({ snapshot, time }) =>

@@ -107,10 +107,14 @@ export class Offers {
     return [`${afterLoss}. Restore it first, for the latest permissions and locks`, ...lines];
   }
 
-  private describe(point: Omit<RestorePoint, "added" | "overwritten" | "removed">, { cluster }: Candidate): string {
+  private describe(
+    point: Omit<RestorePoint, "added" | "overwritten" | "removed">,
+    { cluster, origin }: Candidate,
+  ): string {
     const facts = [formatCount(point.files, "object"), formatBytes(point.bytes)];
     if (point.blobs > 0) facts.push(formatCount(point.blobs, "blob"));
     facts.push(cluster === this.ownCluster ? "from this cluster" : "from another cluster, or lost disks");
+    if (origin) facts.push(`restored from ${origin}`);
     return `  ${optionsOf(point)}  ${facts.join(", ")}`;
   }
 }

@@ -3,7 +3,7 @@
 import { hash } from "node:crypto";
 import * as v from "valibot";
 import { collection, json } from "../../metadata/collection.ts";
-import type { ContinuousBackupStatus, Unsent } from "../../protocol/continuous-backup.ts";
+import type { ContinuousBackupStatus, PruningState, Unsent } from "../../protocol/continuous-backup.ts";
 
 /** A backup is overdue after this many intervals without a complete round. */
 const OVERDUE_INTERVALS_COUNT = 15;
@@ -37,6 +37,7 @@ export interface Progress {
   readonly isSnapshotOverdue?: boolean;
   /** See `RoundResult`. It counts only with an `error`, because a runner before 0.7 never resets it. */
   readonly hasLoss?: boolean | undefined;
+  readonly pruning?: PruningState | undefined;
   readonly unsent?: Unsent | undefined;
   readonly error: string | null;
 }

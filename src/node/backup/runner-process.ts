@@ -10,7 +10,13 @@ import { memorySizes } from "../../core/memory/budget.ts";
 import { programModule } from "../../core/program-files.ts";
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
-import type { RoundRequest, RoundResult, RunnerMessage, Unsent } from "../../protocol/continuous-backup.ts";
+import type {
+  PruningState,
+  RoundRequest,
+  RoundResult,
+  RunnerMessage,
+  Unsent,
+} from "../../protocol/continuous-backup.ts";
 import type { Runner } from "./scheduler.ts";
 
 // An import would also load the WebSocket client of Node.js.
@@ -51,7 +57,7 @@ export class RunnerProcess implements Runner {
     this.options = options;
   }
 
-  async round(isNewTarget: boolean): Promise<RoundResult> {
+  async round(isNewTarget: boolean, pruning?: PruningState): Promise<RoundResult> {
     const { setting, password, authoritiesPath, clock } = this.options;
     const { child, source } = await this.running();
     const { promise, resolve, reject } = Promise.withResolvers<RoundResult>();
@@ -65,7 +71,7 @@ export class RunnerProcess implements Runner {
     this.abandonRound = reject;
     child.on("message", onMessage);
     child.send(
-      { setting, password, authoritiesPath, source, isNewTarget } satisfies RoundRequest,
+      { setting, password, authoritiesPath, source, isNewTarget, pruning } satisfies RoundRequest,
       (error) => error && reject(error),
     );
     try {

@@ -2,7 +2,7 @@ import { Succession } from "../../cluster/succession.ts";
 import { type BackupSetting, targetLabel } from "../../config/backup-setting.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { MetadataServices } from "../../metadata/replication/replicator.ts";
-import type { ContinuousBackupStatus, RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
+import type { ContinuousBackupStatus, PruningState, RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
 import { hasSeenKey, isOverdueForDaily, keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
 
 /** The runner renews its record at least once in each interval, within these limits. */
@@ -17,7 +17,7 @@ const ERROR_MAX_CHARS = 1_000;
 /** Carries out rounds, one at a time. */
 export interface Runner {
   readonly unsent?: Unsent | undefined;
-  round(isNewTarget: boolean): Promise<RoundResult>;
+  round(isNewTarget: boolean, pruning?: PruningState): Promise<RoundResult>;
   /** Interrupts a running round, and forgets the earlier ones. */
   stop(): Promise<void>;
 }
@@ -146,7 +146,8 @@ export class BackupScheduler {
     if (!before) return;
     this.nextRoundMs = clock.nowMs() + setting.everyMs;
     try {
-      const { savedUntilMs, blobsSavedUntilMs, snapshotMs, problem, hasLoss } = await runner.round(before.isNewTarget);
+      const result = await runner.round(before.isNewTarget, before.pruning);
+      const { savedUntilMs, blobsSavedUntilMs, snapshotMs, problem, hasLoss, pruning } = result;
       this.pauseIntervalsCount = 1;
       await this.recordRound(problem, {
         isFailing: false,
@@ -154,6 +155,7 @@ export class BackupScheduler {
         isEncrypted: hasPassword,
         hasSeenKey: hasPassword,
         hasLoss,
+        pruning,
         savedUntilMs: savedUntilMs ?? before.savedUntilMs,
         blobsSavedUntilMs: blobsSavedUntilMs ?? before.blobsSavedUntilMs,
         isSnapshotOverdue: isOverdueForDaily(before, snapshotMs, metastore.clock.wallMs()),

@@ -17,6 +17,8 @@ export interface BackupReport {
   readonly problems: number;
   /** Whether the snapshot lacks much of an earlier one. */
   readonly shrunk?: boolean | undefined;
+  /** Whether a second writer is the reason for `shrunk`. */
+  readonly hasSecondWriter?: true | undefined;
   /** The time between two backups. Null: no further one is expected. Default: as reported before. */
   readonly everySeconds?: number | null | undefined;
   /** Whether the target has a password. A CLI up to 0.8 does not report that. */
@@ -33,6 +35,7 @@ export interface LastBackup {
   readonly overdue: boolean;
   readonly problems: number;
   readonly shrunk?: boolean | undefined;
+  readonly second_writer?: true | undefined;
   readonly encrypted?: boolean | undefined;
 }
 
@@ -55,7 +58,7 @@ export class Backups {
   last(): LastBackup | null {
     const record = this.metastore.records.get(LAST);
     if (record.state !== "present") return null;
-    const { problems, shrunk, isEncrypted, everySeconds = null } = record.value.report;
+    const { problems, shrunk, hasSecondWriter, isEncrypted, everySeconds = null } = record.value.report;
     const endedMs = record.value.report.endedMs ?? record.timesMs.at(-1) ?? 0;
     const ageSeconds = Math.max(0, Math.round((this.metastore.clock.wallMs() - endedMs) / 1_000));
     return {
@@ -65,13 +68,14 @@ export class Backups {
       overdue: everySeconds !== null && ageSeconds > OVERDUE_FACTOR * everySeconds,
       problems,
       shrunk,
+      second_writer: hasSecondWriter,
       encrypted: isEncrypted,
     };
   }
 
   /** Notes that a snapshot is complete. */
-  noteSaved({ problems, shrunk, isEncrypted, everySeconds = this.last()?.every_seconds }: BackupReport): Promise<void> {
-    return this.metastore.records.put(LAST, "", { report: { problems, shrunk, isEncrypted, everySeconds } });
+  noteSaved({ everySeconds = this.last()?.every_seconds, ...outcome }: BackupReport): Promise<void> {
+    return this.metastore.records.put(LAST, "", { report: { ...outcome, everySeconds } });
   }
 
   /** Keeps the last backup from becoming overdue. */
@@ -81,6 +85,7 @@ export class Backups {
     const report = {
       problems: last.problems,
       shrunk: last.shrunk,
+      hasSecondWriter: last.second_writer,
       isEncrypted: last.encrypted,
       everySeconds: null,
       endedMs: Date.parse(last.ended),

@@ -61,6 +61,8 @@ export interface SimSettings {
   readonly trimGraceMs: number;
   readonly writeable: boolean;
   readonly filesKeepMs: number;
+  /** By default, series are retired as soon as possible. */
+  readonly spareSeriesCount?: number;
   /** The zone of a node, like CASK_ZONE. */
   readonly zoneOf?: (uuid: string) => string;
   /** The id that `cask server` would give the machine of a node. */
@@ -528,7 +530,7 @@ function configOf({ uuid, url, neighbors, settings }: NodeOptions) {
     ...settings.variables,
   };
   const { config } = loadConfig(Object.fromEntries(Object.entries(variables).map(([name, is]) => [name, String(is)])));
-  return { ...config, purgeAfterMs: 60_000, spareSeriesCount: 0 };
+  return { ...config, purgeAfterMs: 60_000, spareSeriesCount: settings.spareSeriesCount ?? 0 };
 }
 
 export function isExpected(error: unknown): boolean {

@@ -56,7 +56,7 @@ function aboutLast(last: LastBackup, scheduled: readonly ScheduledBackup[]): Not
   const problems = scheduled.some((backup) => backup.problems > 0) ? 0 : last.problems;
   return [
     ...(isLate ? [notice("warn", "backup_late", `${subject} ${lateness(last)}`, CHECK_JOB)] : []),
-    ...aboutContents(subject, { shrunk, problems }),
+    ...aboutContents(subject, { ...last, shrunk, problems }),
   ];
 }
 
@@ -64,9 +64,17 @@ function lateness({ age_seconds, every_seconds }: LastBackup | ScheduledBackup):
   return `is ${formatSeconds(age_seconds)} old, but one is expected every ${formatSeconds(every_seconds)}.`;
 }
 
-function aboutContents(subject: string, { shrunk, problems }: Pick<LastBackup, "shrunk" | "problems">): Notice[] {
+function aboutContents(
+  subject: string,
+  { shrunk, second_writer, problems }: Pick<LastBackup, "shrunk" | "second_writer" | "problems">,
+): Notice[] {
   const notices: Notice[] = [];
-  if (shrunk) {
+  if (shrunk && second_writer) {
+    const summary = `${subject} has found states of a second writer, probably a clone of the cluster's drives.`;
+    const remedy =
+      'Remove CASK_BACKUP and any backup job from the clone. Then run "cask backup" once with --accept-loss.';
+    notices.push(notice("warn", "backup_shrunk", summary, remedy));
+  } else if (shrunk) {
     const summary = `${subject} lacks many objects of an earlier one, which is therefore kept.`;
     const remedy =
       'If the objects were lost, run "cask restore". Afterwards, or if not, run "cask backup" once with --accept-loss.';

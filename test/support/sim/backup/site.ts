@@ -41,7 +41,7 @@ export class Site {
     },
   };
 
-  private constructor(seed: number, nodes: number) {
+  private constructor(seed: number, nodes: number, spareSeriesCount: number) {
     this.random = new SeededRandom(seed);
     const settings = {
       replication: Math.min(3, nodes),
@@ -51,6 +51,7 @@ export class Site {
       trimGraceMs: 5_000,
       writeable: true,
       filesKeepMs: HOUR_MS,
+      spareSeriesCount,
       usesTable: false,
       segments: { segmentBlobMaxBytes: 40_000 },
       variables: {
@@ -70,8 +71,8 @@ export class Site {
     for (const host of this.hosts) host.wallOffsetMs = 0;
   }
 
-  static async start(seed: number, nodes: number): Promise<Site> {
-    const site = new Site(seed, nodes);
+  static async start(seed: number, nodes: number, { spareSeriesCount = 0 } = {}): Promise<Site> {
+    const site = new Site(seed, nodes, spareSeriesCount);
     await site.heal();
     return site;
   }
