@@ -18,6 +18,9 @@ import type { Terminal } from "./terminal.ts";
 const PROGRESS_EVERY_MS = 5_000;
 const SEMI_SPACE_BYTES = 8 * MIB;
 
+const IF_UNEQUAL =
+  "That is expected while applications write to the source. Copy the objects that the last run still names with rclone.";
+
 export interface ImportCommandOptions {
   readonly address: string;
   readonly buckets: readonly string[];
@@ -67,7 +70,7 @@ export async function runImport(cask: Cask, terminal: Terminal, options: ImportC
     ...verdictOf(totals, problems.count, isDryRun),
   ];
   await terminal.result({ ...totals, problems: problems.count }, lines.join("\n"));
-  if (problems.count > 0 || totals.surplus > 0) process.exitCode = 1;
+  if (problems.count > 0 || totals.surplus > 0 || totals.differences > 0) process.exitCode = 1;
 }
 
 function bytesPerSecondOf({ rate }: ImportCommandOptions): number {
@@ -95,9 +98,11 @@ function summaryOf(totals: Totals): string[] {
   ];
 }
 
-function verdictOf({ surplus }: Totals, problemCount: number, isDryRun: boolean): string[] {
+function verdictOf({ surplus, differences }: Totals, problemCount: number, isDryRun: boolean): string[] {
   const lines: string[] = [];
   if (problemCount > 0) lines.push(`NOT complete: see the ${formatCount(problemCount, "problem")} above.`);
+  if (differences > 0)
+    lines.push(`NOT equal: the final comparison has found ${formatCount(differences, "difference")}.`, IF_UNEQUAL);
   if (surplus > 0)
     lines.push(`cask lacks ${formatCount(surplus, "deletion")} of the source: repeat this with --delete.`);
   return lines.length > 0 ? lines : [isDryRun ? "Nothing would be left out." : "Nothing was left out."];

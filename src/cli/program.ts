@@ -355,7 +355,7 @@ function addImport(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option("--rate <MB/s>", "read at most this many megabytes per second")
     .addHelpText(
       "after",
-      "\nAWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are for the source. The exit code is 0 if nothing was left out.",
+      "\nAWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are for the source. The exit code is 0 if nothing was left out or differs.",
     )
     .action(async (address, buckets, options) =>
       (await import("./import.ts")).runImport(admin(), terminal(), {

@@ -2,12 +2,13 @@
 
 import type { BucketSettings } from "../buckets/settings.ts";
 import { formatCount } from "../core/format.ts";
-import { SWITCHED } from "../objects/imports/imported-buckets.ts";
+import { START_AFRESH, SWITCHED } from "../objects/imports/imported-buckets.ts";
 import { OTHER_ACCESS } from "../objects/imports/imported-versions.ts";
 import { accessDigestOf } from "../objects/imports/settings.ts";
 import { addressRuleNotes } from "../takeover/address-rules.ts";
 import type { Provided } from "../takeover/buckets.ts";
-import { bringDeletions, compareBucket, confirmDeletions } from "./comparison.ts";
+import type { CopiedBucket } from "./comparison.ts";
+import { bringDeletions, confirmDeletions, takeStock } from "./deletions.ts";
 import { formerSourceOf } from "./identity.ts";
 import { Inventory } from "./inventory.ts";
 import { ObjectImport } from "./objects.ts";
@@ -18,7 +19,7 @@ import { readBucket, type SourceBucket } from "./source/settings.ts";
 const OUTDATED_KEYS =
   "clients have changed the bucket in cask, where users may have more permissions than in the source";
 
-export async function importBucket(run: Run, name: string): Promise<void> {
+export async function importBucket(run: Run, name: string): Promise<CopiedBucket> {
   const { source, cask, isDryRun, problems } = run;
   const bucket = await readBucket(source, name, providedBy(run), problems);
   const { isClaimed, settings: present } = await cask.ask({
@@ -27,6 +28,7 @@ export async function importBucket(run: Run, name: string): Promise<void> {
     source: source.id,
     formerSource: await formerSourceOf(run, bucket),
     settings: bucket.settings,
+    startsAfresh: run.afresh.has(name),
     isDryRun,
   });
   for (const note of addressRuleNotes([bucket])) run.print(`Note: ${note}`);
@@ -34,9 +36,11 @@ export async function importBucket(run: Run, name: string): Promise<void> {
 
   const inventory = new Inventory();
   try {
+    const isSwitched = isClaimed && (await run.switches.includes(name));
     if (!isClaimed) await new ObjectImport(run, bucket, inventory, { kind: "forecast" }).importAll();
-    else if (await run.switches.includes(name)) await addNewObjects(run, bucket, present, inventory);
+    else if (isSwitched) await addNewObjects(run, bucket, present, inventory);
     else await mirror(run, bucket, present, inventory);
+    return { ...bucket, isSwitched };
   } catch (error) {
     if (error instanceof SwitchedMeanwhile) await run.switches.note(name);
     throw error;
@@ -54,7 +58,7 @@ async function mirror(run: Run, bucket: SourceBucket, present: BucketSettings, i
 
   const objects = new ObjectImport(run, bucket, inventory, { kind: "mirror" });
   await objects.importAll();
-  const { isSwitched } = await compareBucket(run, name, inventory);
+  const { isSwitched } = await takeStock(run, name, inventory);
   if (isSwitched) throw new SwitchedMeanwhile();
   // Also if versions were left out: the others are in cask now, and must not return once a client deletes them.
   if (source.beganMs !== null && !isDryRun)
@@ -68,7 +72,7 @@ async function mirror(run: Run, bucket: SourceBucket, present: BucketSettings, i
 /** After the switch, an import only adds objects under keys that cask never had, and names all other differences. */
 async function addNewObjects(run: Run, bucket: SourceBucket, present: BucketSettings, inventory: Inventory) {
   const { name } = bucket;
-  run.print(`Note: the bucket ${name}: ${SWITCHED}`);
+  run.print(`Note: the bucket ${name}: ${SWITCHED}. ${START_AFRESH}`);
   new SettingsImport(run, bucket, present).nameDifferences();
 
   const access = accessDigestOf(bucket.settings);
@@ -77,7 +81,7 @@ async function addNewObjects(run: Run, bucket: SourceBucket, present: BucketSett
   else if (run.hasOutdatedKeys) refusal = OUTDATED_KEYS;
   await new ObjectImport(run, bucket, inventory, { kind: "add", access, refusal }).importAll();
 
-  await compareBucket(run, name, inventory);
+  await takeStock(run, name, inventory);
   const surplusCount = inventory.surplusCount();
   if (surplusCount > 0)
     run.problems.add(`the deletion of ${formatCount(surplusCount, "version")} in ${name}`, SWITCHED);
@@ -85,18 +89,29 @@ async function addNewObjects(run: Run, bucket: SourceBucket, present: BucketSett
 
 /** The source must have confirmed that the bucket does not exist. */
 export async function bringBucketDeletion(run: Run, bucket: string): Promise<void> {
-  if (await run.switches.includes(bucket)) throw new Error(`the source has deleted it, but ${SWITCHED}`);
+  if (await run.switches.includes(bucket))
+    throw new Error(`the source has deleted it, but ${SWITCHED}. ${START_AFRESH}`);
   await bringDeletion(run, `the bucket ${bucket}`, async () => {
     await run.cask.ask({ action: "removeBucket", bucket, isDryRun: true });
     const inventory = new Inventory();
     try {
-      await compareBucket(run, bucket, inventory);
+      await takeStock(run, bucket, inventory);
       await bringDeletions(run, bucket, inventory);
     } finally {
       inventory.close();
     }
     await run.cask.ask({ action: "removeBucket", bucket, isDryRun: false });
   });
+}
+
+/** For a named bucket that the source does not have. If it is deleted in cask too, it no longer counts as switched. */
+export async function forgetBucket(
+  { source, cask, destination, afresh, isDryRun }: Run,
+  bucket: string,
+): Promise<void> {
+  const isOwn = destination.claimedBuckets.some((claimed) => claimed.name === bucket && claimed.source === source.id);
+  if (!isOwn || !afresh.has(bucket)) throw new Error("the source has no such bucket");
+  if (!isDryRun) await cask.ask({ action: "forgetBucket", bucket });
 }
 
 function providedBy({ destination: { masterKeys, webhooks } }: Run): Provided {

@@ -1,73 +1,153 @@
-/** Compares a bucket in cask with the source's complete listing, and brings the source's deletions. */
-
-import { forEachOf } from "../core/async/concurrently.ts";
-import type { Inventory, VersionName } from "./inventory.ts";
-import { contentOf } from "./plan.ts";
-import { bringDeletion, type Run, subjectOf } from "./run.ts";
-import type { SourceBucket } from "./source/settings.ts";
-import { isVersionAbsent } from "./source/version.ts";
-
-const CONCURRENCY = 16;
-
-export async function compareBucket(run: Run, bucket: string, inventory: Inventory): Promise<{ isSwitched: boolean }> {
-  let isSwitched = false;
-  for await (const page of run.cask.pagesOf(bucket)) {
-    for (const version of page.versions) inventory.addStored(version);
-    isSwitched ||= page.isSwitched;
-  }
-  run.totals.matching += inventory.matchingCount();
-  if (!run.isDryRun) await nameMissing(run, bucket, inventory);
-  return { isSwitched };
-}
-
-function nameMissing(run: Run, bucket: string, inventory: Inventory): Promise<void> {
-  return forEachOf(byObject(inventory.missing()), CONCURRENCY, async ({ name, versions }) => {
-    // Listings hide what has expired.
-    const { objects } = await run.cask.ask({ action: "lookUp", bucket, names: [name] });
-    const expired = new Set(objects[0]?.filter(({ endedBy }) => endedBy !== "client").map(contentOf));
-    for (const version of versions.filter(({ content }) => !expired.has(content))) {
-      run.problems.add(subjectOf(bucket, version), "it was changed or deleted in cask during the import");
-      inventory.addIncomplete(name);
-    }
-  });
-}
-
-/** Rejects unless the source confirms for each unlisted version that it is gone. A listing may lack entries and not say so. */
-export function confirmDeletions(run: Run, bucket: SourceBucket, inventory: Inventory): Promise<void> {
-  return forEachOf(byObject(inventory.surplus()), CONCURRENCY, async ({ versions }) => {
-    for (const version of versions) {
-      if (await isVersionAbsent(run.source, bucket, version)) continue;
-      throw new Error(
-        `the source has ${subjectOf(bucket.name, version)}, but has not listed it, so nothing is deleted`,
-      );
-    }
-  });
-}
-
 /**
- * Deletes the oldest version of an object first, so that none of the others becomes current. For the same reason, it
- * deletes nothing of an object that lacks a version: that may be the delete marker which hides the rest.
+ * Ends a run: compares what applications see in the source and in cask.
+ *
+ * A server may leave entries out of one kind of listing and not say so, and the copy may have faults of its own. So this uses
+ * nothing that the copy has listed. It reads both sides anew, and the source through another operation than the copy does.
  */
-export function bringDeletions(run: Run, bucket: string, inventory: Inventory): Promise<void> {
-  return forEachOf(byObject(inventory.surplus()), CONCURRENCY, async ({ name, versions }) => {
-    if (inventory.isIncomplete(name)) return;
-    for (const version of versions) {
-      const remove = () => run.cask.ask({ action: "removeVersion", bucket, id: version.id });
-      if (await bringDeletion(run, subjectOf(bucket, version), remove)) continue;
-      inventory.addIncomplete(name);
-      if (run.deletes) return;
-    }
-  });
+
+import { dueForCurrent } from "../buckets/lifecycle-rules.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
+import { formatCount } from "../core/format.ts";
+import type { ClaimedBucket } from "../objects/imports/imported-buckets.ts";
+import { type Difference, ListingPair } from "./listing-pair.ts";
+import type { Run } from "./run.ts";
+import { ABSENT_KEY, answerToAnonymous, dependsOnSender } from "./source/anonymous.ts";
+import { isAbsent } from "./source/connection.ts";
+import { listCurrentObjects } from "./source/listing.ts";
+import { listBuckets } from "./source/server.ts";
+import type { SourceBucket } from "./source/settings.ts";
+import { readTags } from "./source/version.ts";
+
+/** Of each bucket, so many differences are printed. The rest are counted. */
+const SHOWN_MAX_COUNT = 20;
+/** So many objects of each bucket are requested without an access key. */
+const PROBES_MAX_COUNT = 32;
+
+const NOT_PUBLIC =
+  "but not in cask. Give the bucket a policy that says so: in the source before the last run, or in cask after it";
+
+export interface CopiedBucket extends SourceBucket {
+  readonly isSwitched: boolean;
 }
 
-async function* byObject<Version extends VersionName>(all: Iterable<Version>) {
-  let object: { readonly name: string; readonly versions: Version[] } | undefined;
-  for (const version of all) {
-    if (object?.name !== version.name) {
-      if (object) yield object;
-      object = { name: version.name, versions: [] };
+/** Names the buckets that cask lacks. `isOfAll`: the operator has named none, so this includes those that are new in the source. */
+export async function compareBucketNames(
+  run: Run,
+  isOfAll: boolean,
+  copied: readonly CopiedBucket[],
+  claims: readonly ClaimedBucket[],
+): Promise<void> {
+  const inCask = new Set(claims.filter(({ isDeleted }) => !isDeleted).map(({ name }) => name));
+  try {
+    const listed = isOfAll ? (await listBuckets(run.source.connection)).keys() : [];
+    for (const name of new Set([...copied.map((bucket) => bucket.name), ...listed])) {
+      if (!inCask.has(name)) addDifference(run, `the bucket ${name}: cask does not have it from the source`);
     }
-    object.versions.push(version);
+  } catch (error) {
+    addDifference(run, `the names of the buckets can't be compared: ${messageOf(error)}`);
   }
-  if (object) yield object;
+}
+
+/** Compares the current objects of a bucket, and what anonymous clients get of them. */
+export async function compareBucket(run: Run, bucket: CopiedBucket): Promise<void> {
+  const pair = new ListingPair();
+  try {
+    const [hasPolicy] = await bothOf(readCask(run, bucket, pair), readSource(run, bucket, pair));
+    await compareObjects(run, bucket, pair);
+    await compareDownloads(run, bucket, pair);
+    if (!hasPolicy && bucket.settings.policy === null) await compareUnpublished(run, bucket);
+  } catch (error) {
+    if (error instanceof CaskError) throw error;
+    addDifference(run, `the bucket ${bucket.name} can't be compared: ${messageOf(error)}`);
+  } finally {
+    pair.close();
+  }
+}
+
+/** Unlike `Promise.all`, this rejects only once both have ended, so that neither writes to a closed database. */
+async function bothOf<A, B>(a: Promise<A>, b: Promise<B>): Promise<[A, B]> {
+  await Promise.allSettled([a, b]);
+  return [await a, await b];
+}
+
+async function readSource({ source }: Run, bucket: CopiedBucket, pair: ListingPair): Promise<void> {
+  for await (const page of listCurrentObjects(source, bucket)) {
+    for (const object of page) pair.addOfSource(object);
+  }
+}
+
+/** Resolves with whether the bucket has a policy in cask. */
+async function readCask({ cask }: Run, bucket: CopiedBucket, pair: ListingPair): Promise<boolean> {
+  for (let from = ""; ; ) {
+    const { objects, next, hasPolicy } = await cask.ask({ action: "listCurrent", bucket: bucket.name, from });
+    for (const object of objects) pair.addOfCask(object);
+    if (next === null) return hasPolicy;
+    from = next;
+  }
+}
+
+async function compareObjects(run: Run, bucket: CopiedBucket, pair: ListingPair): Promise<void> {
+  let count = 0;
+  const add = (name: string, what: string) => {
+    if (count++ < SHOWN_MAX_COUNT) run.print(`Differs: ${bucket.name}/${name}: ${what}`);
+    run.totals.differences++;
+  };
+  for (const object of pair.unmatchedInSource()) {
+    if (object.isInCask) {
+      add(object.name, "it has another size or ETag in cask");
+      continue;
+    }
+    // Once there are many differences, it is not worth a request for each to count them exactly.
+    const isDeleted = count < SHOWN_MAX_COUNT && (await isBelowDeleteMarker(run, bucket, object));
+    if (!isDeleted && !(await isOverdue(run, bucket, object))) add(object.name, "only the source lists it");
+  }
+  // Clients add their own objects to a switched bucket. The copy has named the imported ones that the source has deleted.
+  if (!bucket.isSwitched) for (const name of pair.onlyInCask()) add(name, "only cask lists it");
+  if (count > SHOWN_MAX_COUNT)
+    run.print(`Differs: the bucket ${bucket.name}: ${formatCount(count - SHOWN_MAX_COUNT, "more object")}`);
+}
+
+/** Servers take their time to delete what has expired, whereas cask hides it at once. */
+async function isOverdue({ source, clock }: Run, bucket: CopiedBucket, object: Difference): Promise<boolean> {
+  const rules = bucket.settings.lifecycle?.rules ?? [];
+  const tags = rules.some((rule) => rule.tags?.length) ? await readTags(source, bucket, object.name) : undefined;
+  const due = dueForCurrent(rules, { ...object, details: { tags } }, object.modifiedMs);
+  return due !== null && due.atMs <= clock.wallMs();
+}
+
+/** SeaweedFS goes on listing an object from before versioning after its deletion, but no application can download it. */
+async function isBelowDeleteMarker({ source }: Run, bucket: CopiedBucket, { name }: Difference): Promise<boolean> {
+  if (!bucket.settings.versioning) return false;
+  try {
+    (await source.connection.open({ path: `${bucket.name}/${name}` })).destroy();
+    return false;
+  } catch (error) {
+    return isAbsent(error);
+  }
+}
+
+async function compareDownloads(run: Run, bucket: CopiedBucket, pair: ListingPair): Promise<void> {
+  for (const { name, isPublic } of pair.sample(PROBES_MAX_COUNT)) {
+    const path = `${bucket.name}/${name}`;
+    const answer = await answerToAnonymous(run.source, { method: "HEAD", path });
+    if (answer === "served" && !isPublic)
+      addDifference(run, `${path}: anonymous clients can download it from the source, ${NOT_PUBLIC}`);
+    // A policy may refuse this command for its address, and clients may publish what they want in a switched bucket.
+    if (answer === "refused" && isPublic && !dependsOnSender(bucket) && !bucket.isSwitched)
+      addDifference(run, `${path}: anonymous clients can download it from cask, but not from the source`);
+  }
+}
+
+/** A server may publish a bucket by a setting that S3 does not show, as SeaweedFS does with its identity `anonymous`. */
+async function compareUnpublished(run: Run, { name }: CopiedBucket): Promise<void> {
+  const listing = await answerToAnonymous(run.source, { path: name, query: { "max-keys": "1" } });
+  // This also finds a public bucket that is still empty.
+  const download = await answerToAnonymous(run.source, { method: "HEAD", path: `${name}/${ABSENT_KEY}` });
+  if (listing === "served" || download !== "refused")
+    addDifference(run, `the bucket ${name}: anonymous clients can read it in the source, ${NOT_PUBLIC}`);
+}
+
+function addDifference({ totals, print }: Run, line: string): void {
+  totals.differences++;
+  print(`Differs: ${line}`);
 }

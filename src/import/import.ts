@@ -1,11 +1,15 @@
 /** `cask import`: fills a running cask from a running S3 server. docs/decisions/147-import-without-events.md has the reasons. */
 
 import { CaskError, messageOf } from "../core/errors.ts";
-import { formatBytes } from "../core/format.ts";
+import { formatBytes, formatCount } from "../core/format.ts";
+import { SystemRandom } from "../core/random.ts";
+import type { ClaimedBucket } from "../objects/imports/imported-buckets.ts";
+import { PROTOCOL_VERSION } from "../protocol/import.ts";
 import { VERSION_OVERHEAD_BYTES } from "../takeover/survey.ts";
-import { bringBucketDeletion, importBucket } from "./buckets.ts";
+import { bringBucketDeletion, forgetBucket, importBucket } from "./buckets.ts";
+import { type CopiedBucket, compareBucket, compareBucketNames } from "./comparison.ts";
 import { isRefusal } from "./destination.ts";
-import { isOfOtherKey, isOfSource, mayBeOfAccount } from "./identity.ts";
+import { isOfSource, mayBeOfSource, provenIdOf } from "./identity.ts";
 import type { Run } from "./run.ts";
 import { hasStatus, type SourceConnection } from "./source/connection.ts";
 import { inspectSource, isBucketAbsent } from "./source/server.ts";
@@ -16,9 +20,11 @@ const DELETIONS_UNKNOWN =
   "cask has buckets from this server that came from a restore or a takeover, so an import could bring back what was deleted since";
 
 const UNSEEN =
-  "the source does not list it, but it may belong to another account. If it was deleted there, delete it in cask. Otherwise name the buckets to import";
+  "the source does not list it, but is not proven to be the server and account that it came from. If it was deleted there, delete it in cask. Otherwise name the buckets to import";
 
-export interface ImportOptions extends Omit<Run, "source" | "destination" | "switches" | "hasOutdatedKeys"> {
+const SHOWN_NAMES_MAX_COUNT = 20;
+
+export interface ImportOptions extends Omit<Run, "source" | "destination" | "switches" | "afresh" | "hasOutdatedKeys"> {
   readonly connection: SourceConnection;
   /** Empty: all. */
   readonly buckets: readonly string[];
@@ -26,22 +32,8 @@ export interface ImportOptions extends Omit<Run, "source" | "destination" | "swi
 
 /** Rejects with a CaskError if the source can't be read at all, or if cask fails. */
 export async function importAll({ connection, buckets, ...options }: ImportOptions): Promise<void> {
-  const source = await inspectSource(connection, buckets.length === 0).catch((error: unknown) => {
-    const isOfCredentials = hasStatus(error, 403) || (error as Error).name === "CredentialsProviderError";
-    const advice = isOfCredentials ? ". Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the source" : "";
-    throw new CaskError("BAD_REQUEST", `can't read ${connection.url.origin}: ${messageOf(error)}${advice}`);
-  });
-  const destination = await options.cask.ask({ action: "describe", source: source.id });
-  if (destination.claimedBuckets === undefined)
-    throw new CaskError("NOT_BUILT", "the node is too old for this command: upgrade all nodes");
-  const ownBuckets = destination.claimedBuckets.filter((claimed) => isOfSource(claimed, source));
-  const switches = new Switches(
-    options.cask,
-    ownBuckets.map(({ name }) => name),
-    options.isDryRun,
-  );
-  let run: Run = { ...options, source, destination, switches, hasOutdatedKeys: false };
-
+  let run = await begin(connection, buckets, options);
+  const { source, destination } = run;
   if (isCopyOfSource(run) && buckets.length === 0)
     throw new CaskError("PRECONDITION_FAILED", `${DELETIONS_UNKNOWN}. Name the buckets that you want to import`);
 
@@ -58,41 +50,87 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
     run.print("Note: unfinished uploads are not imported");
   }
 
-  await importBuckets(run, buckets);
-  if (buckets.length === 0) nameUnseenBuckets(run);
+  const copied = await importBuckets(run, buckets);
   if (run.isDryRun) checkSpace(run);
+  else for (const bucket of copied) await compareBucket(run, bucket);
+
+  const { claimedBuckets } = await run.cask.ask({ action: "describe", source: source.id });
+  if (!run.isDryRun) await compareBucketNames(run, buckets.length === 0, copied, claimedBuckets);
+  if (buckets.length === 0) nameUnlistedBuckets(run, claimedBuckets);
 }
 
-/** `named`: the buckets that the operator has named. Empty: all. */
-async function importBuckets(run: Run, named: readonly string[]): Promise<void> {
+/** Finds out what the source is, and what cask has from it. */
+async function begin(
+  connection: SourceConnection,
+  named: readonly string[],
+  options: Omit<ImportOptions, "connection" | "buckets">,
+): Promise<Run> {
+  const { cask, isDryRun } = options;
+  const unreadable = (error: unknown): never => {
+    if (error instanceof CaskError) throw error;
+    const isOfCredentials = hasStatus(error, 403) || (error as Error).name === "CredentialsProviderError";
+    const advice = isOfCredentials ? ". Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the source" : "";
+    throw new CaskError("BAD_REQUEST", `can't read ${connection.url.origin}: ${messageOf(error)}${advice}`);
+  };
+  const unproven = await inspectSource(connection, named.length === 0).catch(unreadable);
+  const described = await cask.ask({ action: "describe", source: unproven.id });
+  if ((described.protocolVersion ?? 0) < PROTOCOL_VERSION)
+    throw new CaskError("NOT_BUILT", "the node is too old for this command: upgrade all nodes");
+  const id = await provenIdOf({ source: unproven, cask }, described.claimedBuckets, new SystemRandom()).catch(
+    unreadable,
+  );
+  const source = { ...unproven, id };
+  const destination = id === unproven.id ? described : await cask.ask({ action: "describe", source: id });
+
+  const namesOf = (isWanted: (claimed: ClaimedBucket) => boolean) =>
+    destination.claimedBuckets.filter(isWanted).map(({ name }) => name);
+  const afresh = new Set(namesOf(({ name, canStartAfresh }) => canStartAfresh && named.includes(name)));
+  const ownBuckets = namesOf((claimed) => isOfSource(claimed, source) && !afresh.has(claimed.name));
+  const switches = new Switches(cask, ownBuckets, isDryRun);
+  return { ...options, source, destination, switches, afresh, hasOutdatedKeys: false };
+}
+
+/** Resolves with the buckets that were not left out. `named`: those that the operator has named. Empty: all. */
+async function importBuckets(run: Run, named: readonly string[]): Promise<CopiedBucket[]> {
+  const copied: CopiedBucket[] = [];
   const { source, destination } = run;
   const imported = new Set(destination.imported.buckets);
   for (const name of new Set(named.length > 0 ? named : [...source.buckets.keys(), ...imported])) {
     try {
-      if (source.buckets.has(name) || !(await isBucketAbsent(source, name))) await importBucket(run, name);
+      if (source.buckets.has(name) || !(await isBucketAbsent(source, name))) copied.push(await importBucket(run, name));
       else if (imported.has(name)) await bringBucketDeletion(run, name);
-      else throw new Error("the source has no such bucket");
+      else await forgetBucket(run, name);
     } catch (error) {
       if (error instanceof CaskError && !isRefusal(error)) throw error;
       run.problems.add(`the bucket ${name}`, error);
     }
   }
+  return copied;
 }
 
-/** A bucket that another access key has seen may belong to another account, so this one can't tell whether it is deleted. */
-function nameUnseenBuckets(run: Run): void {
-  const { source, destination, problems, print } = run;
-  for (const claimed of destination.claimedBuckets) {
+/** Names the imported buckets that the source does not list, and that this run may not delete. */
+function nameUnlistedBuckets({ source, problems, print }: Run, claims: readonly ClaimedBucket[]): void {
+  const ofOthers: string[] = [];
+  for (const claimed of claims) {
     const { name } = claimed;
-    if (claimed.isDeleted || !isOfOtherKey(claimed, source) || source.buckets.has(name)) continue;
-    if (mayBeOfAccount(claimed, run)) problems.add(`the bucket ${name}`, UNSEEN);
-    else print(`Note: the bucket ${name} came from the same address with another access key, and stays as it is`);
+    if (claimed.isDeleted || claimed.source === source.id || source.buckets.has(name)) continue;
+    if (mayBeOfSource(claimed, claims, source)) problems.add(`the bucket ${name}`, UNSEEN);
+    else ofOthers.push(name);
   }
+  if (ofOthers.length === 0) return;
+  const shown = ofOthers.length > SHOWN_NAMES_MAX_COUNT ? [...ofOthers.slice(0, SHOWN_NAMES_MAX_COUNT), "…"] : ofOthers;
+  print(
+    `Note: cask keeps ${formatCount(ofOthers.length, "bucket")} from other addresses or access keys: ${shown.join(", ")}`,
+  );
 }
 
 function refusalOfUsers(run: Run): string | undefined {
   const { source, destination } = run;
   if (isCopyOfSource(run)) return DELETIONS_UNKNOWN;
+  const hasUsers = destination.imported.keys.length + destination.imported.policies.length > 0;
+  const isProven = source.hasDeploymentId || destination.claimedBuckets.some((claimed) => claimed.source === source.id);
+  if (hasUsers && !isProven)
+    return "nothing proves that this is the server from which cask has its users. Use MinIO's root credentials";
   // Policies name buckets, so those of a staging server would reach production's bucket of the same name.
   const namesake = destination.claimedBuckets.find(
     (claimed) => !claimed.isDeleted && source.buckets.has(claimed.name) && !isOfSource(claimed, source),

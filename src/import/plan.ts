@@ -7,7 +7,8 @@ import { LOWEST_ORDER, orderAfter } from "../metadata/store/order.ts";
 import type { Attributes, StoredVersion, VersionIdentity } from "../protocol/import.ts";
 import type { ListedVersion } from "./source/listing.ts";
 
-export const REWRITTEN = "the source has rewritten this version, and cask keeps its former content and metadata";
+export const REWRITTEN =
+  "the source has rewritten this version, and cask keeps its former content and metadata. Copy it with rclone after the last run";
 
 type Decision =
   | { readonly kind: "copy"; readonly order: Order; readonly isDeletion: boolean }
@@ -78,9 +79,13 @@ function decide(
   return { kind: "copy", order, isDeletion: listed.etag === null && live !== undefined && live.etag !== null };
 }
 
-/** Returns a text that changes when a null version is overwritten. */
+/**
+ * Returns a text that changes when a version is overwritten. The date counts only for a null version: any other is
+ * identified by its id, and SeaweedFS gives it a new date with a legal hold.
+ */
 export function contentOf(version: VersionIdentity): string {
-  return `${version.modifiedMs} ${version.sizeBytes} ${etagInCask(version)}`;
+  const { versionId, modifiedMs, sizeBytes } = version;
+  return `${versionId === "null" ? modifiedMs : versionId} ${sizeBytes} ${etagInCask(version)}`;
 }
 
 /**

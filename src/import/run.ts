@@ -1,5 +1,6 @@
 import type { Rate } from "../backup/streams/paced.ts";
 import type { Clock } from "../core/async/clock.ts";
+import { START_AFRESH } from "../objects/imports/imported-buckets.ts";
 import type { Destination } from "../protocol/import.ts";
 import type { Problems } from "../takeover/problems.ts";
 import { type DestinationClient, isRefusal } from "./destination.ts";
@@ -21,8 +22,10 @@ export class Totals {
   deleted = 0;
   /** What `--delete` would delete. */
   surplus = 0;
-  /** The listed versions that the final comparison has found in cask. */
+  /** The listed versions that cask has after the copy. */
   matching = 0;
+  /** What the final comparison has found. */
+  differences = 0;
 }
 
 /** What all steps of one import share. */
@@ -31,6 +34,8 @@ export interface Run {
   readonly cask: DestinationClient;
   readonly destination: Destination;
   readonly switches: Switches;
+  /** The buckets that the operator has deleted in cask, and has named to import them anew. */
+  readonly afresh: ReadonlySet<string>;
   /** Whether a user or service account of this source may have more permissions in cask than there. */
   readonly hasOutdatedKeys: boolean;
   readonly isDryRun: boolean;
@@ -45,7 +50,9 @@ export interface Run {
 
 export class SwitchedMeanwhile extends Error {
   constructor() {
-    super("a client has changed it in cask during this run. Another run only adds objects with new keys");
+    super(
+      `a client has changed it in cask during this run. Another run only adds objects with new keys. ${START_AFRESH}`,
+    );
   }
 }
 

@@ -12,7 +12,7 @@ import type { SourceBucket } from "./source/settings.ts";
 const ACCESS_TITLES: readonly SettingTitle[] = ["public access block", "ownership controls", "policy"];
 
 const OTHER_POLICY = "its policy in cask may allow more than that in the source";
-const INCOMPLETE = "the bucket is not complete. Repeat the import, or set this in cask yourself after the last run";
+const INCOMPLETE = "the bucket is not complete. If the last run does not complete it, set this in cask yourself";
 const REFUSED =
   "the source refuses anonymous clients despite it. Objects that it refuses may have been given the ACL private in cask. To publish them, make the source serve them, and repeat the import";
 const UNTESTED =

@@ -7,7 +7,10 @@ export class Switches {
   private readonly isDryRun: boolean;
   private ofAnyBucket: Promise<boolean> | undefined;
 
-  /** `buckets`: all that earlier runs have brought from this source, including those that were deleted in cask. */
+  /**
+   * `buckets`: all that earlier runs have brought from this source, including those that were deleted in cask,
+   * unless they start afresh.
+   */
   constructor(cask: DestinationClient, buckets: readonly string[], isDryRun: boolean) {
     this.cask = cask;
     this.buckets = buckets;

@@ -11,7 +11,7 @@ import { hasStatus } from "./source/connection.ts";
 import { type IamExport, readIamExport } from "./source/iam.ts";
 
 const SWITCHED =
-  "clients have changed a bucket of this source in cask, so existing users and policies stay as they are";
+  "clients have changed a bucket of this source in cask, so existing users and policies stay as they are. To undo that, delete the changed buckets in cask, and import them by name";
 
 /** Resolves with the access keys that have the same permissions in cask as in the source now. */
 export async function importUsers(run: Run): Promise<ReadonlySet<string>> {
@@ -28,7 +28,7 @@ export async function importUsers(run: Run): Promise<ReadonlySet<string>> {
   for (const [name, error] of exported.unreadableAccounts) problems.add(`the service account ${name}`, error);
   const unnoted = keyNamesIn(exported);
   while (unnoted.length > 0 && !run.isDryRun)
-    await run.cask.ask({ action: "noteKeys", names: unnoted.splice(0, LOOKUP_MAX_COUNT) });
+    await run.cask.ask({ action: "noteKeys", source: source.id, names: unnoted.splice(0, LOOKUP_MAX_COUNT) });
   const iam = await translateIam(files, destination.configuredKeys, problems);
   for (const note of [...iam.notes, ...addressRuleNotes([], iam)]) run.print(`Note: ${note}`);
   if (iam.keys.length > 0 && destination.bucketCount > destination.imported.buckets.length)
@@ -75,6 +75,8 @@ async function retireOutdated(run: Run, exported: IamExport, currentKeys: Readon
     // A removal is refused while the key has service accounts that were created in cask.
     if (!isRemoved || run.deletes) await disable(run, name);
   }
+  for (const name of destination.sharedKeys.filter((each) => !keyNames.has(each)))
+    run.problems.add(`the deletion of the access key ${name}`, "it was created in cask, so remove it there yourself");
   for (const name of destination.imported.policies) {
     if (!exported.policyNames.has(name))
       await bringRemoval(run, `the policy ${name}`, () => setPolicy(run, name, null));

@@ -14,6 +14,9 @@ import { ATTRIBUTES } from "./restore-line.ts";
 /** So many object keys of the greatest length fit into one line, even if all their characters are escaped. */
 export const LOOKUP_MAX_COUNT = 500;
 
+/** The command needs a node with at least this version of the messages. A node also serves older commands. */
+export const PROTOCOL_VERSION = 1;
+
 const bucket = text;
 /** Identifies the server that is imported. */
 const source = v.pipe(text, v.maxLength(300));
@@ -40,13 +43,22 @@ function request<const Action extends string, Fields extends v.ObjectEntries>(ac
 const REQUEST = v.variant("action", [
   request("describe", { source }),
   request("setMinioOrigin", {}),
-  request("openBucket", { bucket, source, formerSource: v.optional(source), settings: asInRestore, isDryRun }),
+  request("openBucket", {
+    bucket,
+    source,
+    formerSource: v.optional(source),
+    settings: asInRestore,
+    startsAfresh: v.optional(v.boolean()),
+    isDryRun,
+  }),
   request("setBucket", { bucket, title: v.picklist(SETTING_TITLES), settings: asInRestore, isDryRun }),
   request("noteComplete", { bucket, completeMs: count() }),
   request("noteSwitch", { bucket }),
   request("removeBucket", { bucket, isDryRun }),
+  request("forgetBucket", { bucket }),
   request("lookUp", { bucket, names: listOf(text, LOOKUP_MAX_COUNT) }),
   request("list", { bucket, from: text, below: v.optional(v.strictObject({ name: text, id: text })) }),
+  request("listCurrent", { bucket, from: text }),
   request("putMarker", { bucket, name: text, version: asInRestore }),
   request("putObject", {
     file: asInRestore,
@@ -62,7 +74,7 @@ const REQUEST = v.variant("action", [
   request("amendVersion", { bucket, id: text, attributes: v.strictObject(ATTRIBUTES) }),
   request("removeVersion", { bucket, id: text }),
   request("setPolicy", { source, name: text, document: v.nullable(text), isDryRun }),
-  request("noteKeys", { names: listOf(text, LOOKUP_MAX_COUNT) }),
+  request("noteKeys", { source: v.optional(source), names: listOf(text, LOOKUP_MAX_COUNT) }),
   request("setKey", { source, name: text, key: v.union([KEY, v.picklist(["disabled", "removed"])]), isDryRun }),
 ]);
 
@@ -74,6 +86,10 @@ export const importRequestIn = parserOf(REQUEST, (field) => `the field ${field} 
 
 /** What an import must know about the cluster. */
 export interface Destination {
+  /** Nodes up to 0.9 leave this out. */
+  readonly protocolVersion?: number;
+  /** The access keys that were created in cask, and that earlier runs have seen in this source too. */
+  readonly sharedKeys: readonly string[];
   /** The access keys of CASK_ACCESS_KEYS. */
   readonly configuredKeys: readonly Omit<AccessKey, "secret">[];
   /** The ids and names of the master keys. */
@@ -82,7 +98,7 @@ export interface Destination {
   readonly bucketCount: number;
   /** The buckets that no import has created, as far as this cluster knows. */
   readonly otherBuckets: readonly { readonly name: string; readonly createdMs: number }[];
-  /** The buckets that imports from any source have created. A node of 0.8 leaves this out. */
+  /** The buckets that imports from any source have created. */
   readonly claimedBuckets: readonly ClaimedBucket[];
   readonly isFromMinio: boolean;
   /** An estimate of how much object data fits, with all its replicas. Null: unknown. */
@@ -99,6 +115,16 @@ export interface VersionIdentity {
   /** Null for a delete marker. */
   readonly etag: string | null;
   readonly sizeBytes: number;
+}
+
+/** An object as applications see it in cask. */
+export interface CurrentObject {
+  readonly name: string;
+  readonly sizeBytes: number;
+  readonly etag: string;
+  readonly modifiedMs: number;
+  /** Whether its ACL or its bucket lets anonymous clients download it. */
+  readonly isPublic: boolean;
 }
 
 export type Attributes = ObjectAttributes & Lock;
@@ -139,6 +165,11 @@ interface Answers {
     readonly objects: readonly (readonly StoredVersion[] | null)[];
     readonly forgottenUntilMs: number;
     readonly isSwitched: boolean;
+  };
+  readonly listCurrent: {
+    readonly objects: readonly CurrentObject[];
+    readonly next: string | null;
+    readonly hasPolicy: boolean;
   };
   readonly list: {
     readonly versions: readonly StoredVersion[];

@@ -2,11 +2,11 @@
 
 import { isPublicBucket, policyInEffect } from "../../buckets/settings.ts";
 import { evaluate, type Statement } from "../../iam/policy/evaluate.ts";
-import { hasStatus, isAbsent, SourceError, type SourceRequest } from "./connection.ts";
+import { hasStatus, SourceError, type SourceRequest } from "./connection.ts";
 import type { Source } from "./server.ts";
 import type { SourceBucket } from "./settings.ts";
 
-const ABSENT_KEY = "cask-import-probe";
+export const ABSENT_KEY = "cask-import-probe";
 
 /** Whether cask would let some anonymous client download the object, if it had the source's policy. */
 export function isUnderPolicy({ name: bucket, settings }: SourceBucket, name: string): boolean {
@@ -27,8 +27,7 @@ export type PolicyVerdict = "applied" | "refused" | "unknown";
 
 /**
  * Sends one anonymous request for each kind of reading that the source's policy allows. An import never writes, so it can't
- * try a policy that only allows uploads. MinIO is known to apply its policies, so only a refused download counts against
- * it: a proxy in front of it may demand a login.
+ * try a policy that only allows uploads.
  *
  * `publicKey`: an object that the policy makes public, if there is one.
  */
@@ -36,18 +35,14 @@ export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?
   const { name, settings } = bucket;
   if (!isPublicBucket(settings, name)) return "applied";
   const download: SourceRequest | undefined = publicKey ? { method: "HEAD", path: `${name}/${publicKey}` } : undefined;
-  if (source.isMinio) {
-    const isRefused = download && !dependsOnSender(bucket) && !(await isServed(source, download));
-    return isRefused ? "refused" : "applied";
-  }
-
   const allowing = policyInEffect(settings, name).filter(({ denies }) => !denies);
   const ofAbsentObject = absentObjectUnder(name, allowing);
   const requests = [download ?? ofAbsentObject, ...listingsUnder(name, allowing)];
-  const probes = requests.filter((request) => request !== undefined);
+  const readings = requests.filter((request) => request !== undefined);
+  const probes = readings.length > 0 ? readings : uploadListingsUnder(name, allowing);
   let verdict: PolicyVerdict = probes.length > 0 ? "applied" : "unknown";
   for (const probe of probes) {
-    if (await isServed(source, probe)) continue;
+    if ((await answerToAnonymous(source, probe)) !== "refused") continue;
     // Without the permission to list, Amazon also refuses an absent object.
     const mayBeExpected = dependsOnSender(bucket) || probe === ofAbsentObject;
     if (!mayBeExpected) return "refused";
@@ -66,19 +61,42 @@ function absentObjectUnder(bucket: string, allowing: readonly Statement[]): Sour
 function listingsUnder(bucket: string, allowing: readonly Statement[]): SourceRequest[] {
   return allowing
     .filter(({ actions }) => actions.has("s3:ListBucket"))
-    .map(({ prefix = "" }) => ({ path: bucket, query: { prefix, "max-keys": "1" } }));
+    .map((statement) => ({ path: bucket, query: { ...listingParametersOf(statement), "max-keys": "1" } }));
 }
 
-/** Rejects if the answer is unknown. */
-async function isServed(source: Source, request: SourceRequest): Promise<boolean> {
+/** Returns a prefix and a delimiter that meet the statement's conditions. */
+function listingParametersOf({ prefix = "", conditions = [] }: Statement): Record<string, string> {
+  const parameters: Record<string, string> = { prefix };
+  for (const { conditionKey, test, values } of conditions) {
+    const isOfListing = conditionKey === "prefix" || conditionKey === "delimiter";
+    if (isOfListing && test === "matches") parameters[conditionKey] = values[0]?.head ?? "";
+  }
+  return parameters;
+}
+
+/** This is the only reading that `mc anonymous set upload` allows. */
+function uploadListingsUnder(bucket: string, allowing: readonly Statement[]): SourceRequest[] {
+  const isAllowed = allowing.some(({ actions }) => actions.has("s3:ListBucketMultipartUploads"));
+  return isAllowed ? [{ path: bucket, query: { uploads: "", "max-uploads": "1" } }] : [];
+}
+
+/** `absent`: the request was allowed, but there is no such object. Rejects if the answer is unknown. */
+export async function answerToAnonymous(
+  source: Source,
+  request: SourceRequest,
+): Promise<"served" | "absent" | "refused"> {
   try {
-    (await source.connection.open({ ...request, isAnonymous: true })).destroy();
-    return true;
+    const response = await source.connection.open({ ...request, isAnonymous: true });
+    if (request.method === "HEAD") response.resume();
+    else response.destroy();
+    return "served";
   } catch (error) {
-    if (isAbsent(error)) return true;
+    // Where accounts have their own bucket names, an anonymous client finds no bucket.
+    if (hasStatus(error, 404) && error.code === "NoSuchKey") return "absent";
     // Only a response with a body shows whether the object was just deleted, or a proxy hides it.
-    if (request.method === "HEAD" && hasStatus(error, 404)) return isServed(source, { ...request, method: "GET" });
-    if (error instanceof SourceError && !error.isTemporary) return false;
+    if (request.method === "HEAD" && hasStatus(error, 404))
+      return answerToAnonymous(source, { ...request, method: "GET" });
+    if (error instanceof SourceError && !error.isTemporary) return "refused";
     throw error;
   }
 }

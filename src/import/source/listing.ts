@@ -1,11 +1,11 @@
 /** Lists the objects of a bucket with their versions. Servers sort keys differently, so nothing relies on their order. */
 
+import type { BucketSettings } from "../../buckets/settings.ts";
 import { IMPORTED_VERSIONS_MAX_COUNT } from "../../metadata/store/versions/imported.ts";
 import type { Attributes, VersionIdentity } from "../../protocol/import.ts";
 import { listOf, parseXml, textIn } from "../../s3/xml.ts";
 import { lockIn, tagsIn } from "../../takeover/headers.ts";
 import { childOf, type Source } from "./server.ts";
-import type { SourceBucket } from "./settings.ts";
 
 export interface ListedVersion extends VersionIdentity {
   readonly isLatest: boolean;
@@ -19,6 +19,12 @@ export interface ListedObject {
   readonly versions: readonly ListedVersion[];
 }
 
+export interface ListedBucket {
+  readonly name: string;
+  readonly settings: Pick<BucketSettings, "versioning">;
+}
+
+type Operation = "ListObjects" | "ListObjectsV2" | "ListObjectVersions";
 type Query = Readonly<Record<string, string>>;
 type Element = Readonly<Record<string, unknown>>;
 
@@ -30,14 +36,21 @@ interface Page {
 /** These elements would take most of the time to parse, and MinIO makes invalid ones of some metadata names. */
 const UNUSED_ELEMENTS = /<(Owner|StorageClass|content-type|x-amz-meta-[^<>]*)>.*?<\/\1>/gis;
 
+/** Finds a key with a character that XML can't carry. Servers send it as it is, as a number, or as a replacement character. */
+const KEY_BEYOND_XML = /<Key>[^<]*(?:[\p{Cc}\ufffd]|&#(?!3[49];))/u;
+
+const QUERIES: Readonly<Record<Operation, Query>> = {
+  ListObjects: { "max-keys": "1000" },
+  ListObjectsV2: { "list-type": "2" },
+  ListObjectVersions: { versions: "" },
+};
+
 /** Yields pages of whole objects. Throws unless the server confirms the end of the listing. */
-export async function* listObjects(source: Source, bucket: SourceBucket, prefix = ""): AsyncGenerator<ListedObject[]> {
+export async function* listObjects(source: Source, bucket: ListedBucket, prefix = ""): AsyncGenerator<ListedObject[]> {
   const pending = new Map<string, Map<string, ListedVersion>>();
-  let position: Query | null = {};
-  while (position) {
-    const { versions, next }: Page = await readPage(source, bucket, { ...position, prefix });
-    if (JSON.stringify(next) === JSON.stringify(position)) throw new Error("the source repeats a page of its listing");
-    position = next;
+  const operation = bucket.settings.versioning ? "ListObjectVersions" : "ListObjectsV2";
+  const query = { prefix, ...(source.isMinio && { metadata: "true" }) };
+  for await (const { versions, next } of pagesOf(source, bucket.name, operation, query)) {
     for (const version of versions) {
       const ofObject = pending.get(version.name) ?? new Map();
       // One version beyond the limit is enough to refuse the object.
@@ -57,8 +70,17 @@ export async function* listObjects(source: Source, bucket: SourceBucket, prefix 
   }
 }
 
+/** Yields pages of the current objects, from another operation than the one that `listObjects` uses for this bucket. */
+export async function* listCurrentObjects(
+  source: Source,
+  bucket: ListedBucket,
+): AsyncGenerator<readonly ListedVersion[]> {
+  const operation = bucket.settings.versioning ? "ListObjectsV2" : "ListObjects";
+  for await (const { versions } of pagesOf(source, bucket.name, operation, {})) yield versions;
+}
+
 /** Lists one object again. It has no versions if it was deleted. */
-export async function listAgain(source: Source, bucket: SourceBucket, name: string): Promise<ListedObject> {
+export async function listAgain(source: Source, bucket: ListedBucket, name: string): Promise<ListedObject> {
   for await (const objects of listObjects(source, bucket, name)) {
     if (objects.length > 0) return objects.find((object) => object.name === name) ?? { name, versions: [] };
   }
@@ -77,38 +99,54 @@ function latestFirst(versions: readonly ListedVersion[]): ListedVersion[] {
   return [latest, ...others.map((version) => ({ ...version, isLatest: false }))];
 }
 
-async function readPage(source: Source, bucket: SourceBucket, position: Query): Promise<Page> {
-  const { keyDecoder } = source;
-  const { page, entries, keys } = await fetchPage(source, bucket, position);
-  await keyDecoder.learn(keys, async (prefix) => (await fetchPage(source, bucket, { prefix, "max-keys": "10" })).keys);
-  const decode = (key: string) => keyDecoder.decode(key, page["EncodingType"] === "url");
-  const versions = entries.map((entry) => versionIn(entry, decode(keyIn(entry))));
+async function* pagesOf(source: Source, bucket: string, operation: Operation, query: Query): AsyncGenerator<Page> {
+  let position: Query | null = {};
+  while (position) {
+    const text = await fetchPage(source, bucket, { ...QUERIES[operation], ...query, ...position });
+    const page = pageIn(text, operation);
+    if (JSON.stringify(page.next) === JSON.stringify(position))
+      throw new Error("the source repeats a page of its listing");
+    position = page.next;
+    yield page;
+  }
+}
+
+/** Servers disagree about what `encoding-type=url` means, so only a page that needs it is fetched with it. */
+async function fetchPage({ connection }: Source, bucket: string, query: Query): Promise<string> {
+  const text = (await connection.read({ path: bucket, query })).body.toString();
+  if (!KEY_BEYOND_XML.test(text)) return text;
+  return (await connection.read({ path: bucket, query: { ...query, "encoding-type": "url" } })).body.toString();
+}
+
+function pageIn(text: string, operation: Operation): Page {
+  const hasVersions = operation === "ListObjectVersions";
+  const page = parseListing(text, hasVersions ? "ListVersionsResult" : "ListBucketResult");
+  const keyIn = (element: unknown) => {
+    const listed = textIn(element) ?? "";
+    return page["EncodingType"] === "url" ? urlDecoded(listed) : listed;
+  };
+  const versions = listOf(page[hasVersions ? "Version" : "Contents"]).map((entry) =>
+    versionIn(entry, keyIn(entry["Key"])),
+  );
   if (page["IsTruncated"] === "false") return { versions, next: null };
 
   const token = textIn(page["NextContinuationToken"]);
   if (token) return { versions, next: { "continuation-token": token } };
-  const marker = textIn(page["NextKeyMarker"]) ?? "";
-  // Older releases of Ceph encode the keys, but not the marker. Decoding it could skip objects.
-  const isPlainMarker = !keys.includes(marker) && versions.some(({ name }) => name === marker);
-  const key = isPlainMarker ? marker : decode(marker);
+  const marker = keyIn(page["NextMarker"]) || versions.at(-1)?.name;
+  if (marker && operation === "ListObjects") return { versions, next: { marker } };
+  const key = keyIn(page["NextKeyMarker"]);
   const id = textIn(page["NextVersionIdMarker"]);
   if (key) return { versions, next: { "key-marker": key, ...(id && { "version-id-marker": id }) } };
   throw new Error("the source's listing is incomplete, and does not say where it continues");
 }
 
-/** The keys are not decoded yet. */
-async function fetchPage({ connection, isMinio }: Source, bucket: SourceBucket, position: Query) {
-  const isVersioned = bucket.settings.versioning !== undefined;
-  const operation = isVersioned ? { versions: "" } : { "list-type": "2" };
-  const query = { ...operation, ...position, "encoding-type": "url", ...(isMinio && { metadata: "true" }) };
-  const { body } = await connection.read({ path: bucket.name, query });
-  const page = parseListing(body.toString(), isVersioned ? "ListVersionsResult" : "ListBucketResult");
-  const entries = listOf(page[isVersioned ? "Version" : "Contents"]);
-  return { page, entries, keys: entries.map(keyIn) };
-}
-
-function keyIn(entry: Element): string {
-  return textIn(entry["Key"]) ?? "";
+/** Text that is no valid encoding stays as it is, so that its object is named when it can't be fetched. */
+function urlDecoded(listed: string): string {
+  try {
+    return decodeURIComponent(listed.replaceAll("+", " "));
+  } catch (_malformed) {
+    return listed;
+  }
 }
 
 function parseListing(text: string, root: string): Element {

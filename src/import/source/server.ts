@@ -5,7 +5,6 @@ import * as v from "valibot";
 import { listOf, parseXml, textIn } from "../../s3/xml.ts";
 import { jsonParser } from "../../takeover/problems.ts";
 import { hasStatus, isAbsent, type SourceConnection, SourceError } from "./connection.ts";
-import { KeyDecoder } from "./key-decoder.ts";
 
 export const ADMIN_API = "minio/admin/v3";
 
@@ -13,12 +12,12 @@ const infoIn = jsonParser(v.object({ deploymentID: v.optional(v.string()) }));
 
 export interface Source {
   readonly connection: SourceConnection;
-  /** MinIO's deployment id, or else the address and a digest of the account. `../identity.ts` says what follows from it. */
+  /** MinIO's deployment id, or else it begins with the address and a digest of the account. See `../identity.ts`. */
   readonly id: string;
+  readonly hasDeploymentId: boolean;
   readonly isMinio: boolean;
-  /** versitygw, which serves the folders of a file system as buckets. */
+  /** versitygw, which serves folders as buckets, and tells the time of their last change as their creation date. */
   readonly isGateway: boolean;
-  readonly keyDecoder: KeyDecoder;
   /** The creation time of each listed bucket. */
   readonly buckets: ReadonlyMap<string, number | null>;
   /** When the run began by the source's clock, rounded up. Null: unknown. */
@@ -32,26 +31,41 @@ export async function inspectSource(connection: SourceConnection, needsList: boo
   });
   if (!response) {
     const id = await accountAt(connection, "");
-    const kind = { isMinio: false, isGateway: false };
-    return { connection, id, ...kind, keyDecoder: new KeyDecoder(false), buckets: new Map(), beganMs: null };
+    const kind = { hasDeploymentId: false, isMinio: false, isGateway: false };
+    return { connection, id, ...kind, buckets: new Map(), beganMs: null };
   }
 
-  const text = response.body.toString();
+  const document = documentIn(response.body);
+  const buckets = bucketsIn(document, needsList);
+  // A proxy may replace the header. All MinIO servers name the same owner.
+  const ownerId = textIn(childOf(document, "Owner")["ID"]) ?? "";
+  const isMinio = /^MinIO/.test(String(response.headers["server"])) || ownerId.startsWith("02d6176db174dc93");
+  const deploymentId = isMinio ? await deploymentIdOf(connection) : undefined;
+  const id = deploymentId || (await accountAt(connection, ownerId));
+  const beganMs = Date.parse(response.headers.date ?? "") + 1_000 || null;
+  const isGateway = response.headers["server"] === "VERSITYGW";
+  return { connection, id, hasDeploymentId: id === deploymentId, isMinio, isGateway, buckets, beganMs };
+}
+
+/** Lists the buckets anew, with their creation times. */
+export async function listBuckets(connection: SourceConnection): Promise<Source["buckets"]> {
+  return bucketsIn(documentIn((await connection.read({ path: "" })).body), true);
+}
+
+function documentIn(body: Buffer): Readonly<Record<string, unknown>> {
+  const text = body.toString();
   if (!text.includes("<ListAllMyBucketsResult")) throw new Error("this is not the port of an S3 API");
-  const document = parseXml(text, "ListAllMyBucketsResult");
-  if (needsList && document["ContinuationToken"]) throw new Error("it lists only some buckets: name those to import");
+  return parseXml(text, "ListAllMyBucketsResult");
+}
+
+function bucketsIn(document: Readonly<Record<string, unknown>>, needsAll: boolean): Source["buckets"] {
+  if (needsAll && document["ContinuationToken"]) throw new Error("it lists only some buckets: name those to import");
   const buckets = new Map<string, number | null>();
   for (const bucket of listOf(childOf(document, "Buckets")["Bucket"])) {
     const createdMs = Date.parse(textIn(bucket["CreationDate"]) ?? "");
     buckets.set(textIn(bucket["Name"]) ?? "", createdMs > 0 ? createdMs : null);
   }
-  // A proxy may replace the header. All MinIO servers name the same owner.
-  const ownerId = textIn(childOf(document, "Owner")["ID"]) ?? "";
-  const isMinio = /^MinIO/.test(String(response.headers["server"])) || ownerId.startsWith("02d6176db174dc93");
-  const id = (isMinio && (await deploymentIdOf(connection))) || (await accountAt(connection, ownerId));
-  const beganMs = Date.parse(response.headers.date ?? "") + 1_000 || null;
-  const isGateway = response.headers["server"] === "VERSITYGW";
-  return { connection, id, isMinio, isGateway, keyDecoder: new KeyDecoder(isMinio), buckets, beganMs };
+  return buckets;
 }
 
 /** Some servers name the same owner for all accounts, so the access key counts too. */
@@ -59,11 +73,6 @@ async function accountAt(connection: SourceConnection, ownerId: string): Promise
   const { accessKeyId } = await connection.credentials();
   const account = hash("sha256", JSON.stringify([ownerId, accessKeyId]));
   return `${connection.url.origin} ${account.slice(0, 32)}`;
-}
-
-/** Returns the address in the id of a source. An id that release 0.8 has stored is only an address. */
-export function addressOf(id: string): string {
-  return id.split(" ", 1)[0] as string;
 }
 
 /** Returns the content of an element that may be missing or empty. */

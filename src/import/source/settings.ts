@@ -31,8 +31,10 @@ interface Subresource extends Setting {
   readonly ifSet?: RegExp;
 }
 
+const HAS_VERSIONING = /<Status>\w/;
+
 const OF_ALL: Readonly<Record<string, Subresource>> = {
-  versioning: { ...SETTINGS.VersioningConfigXML, isEssential: true, ifSet: /<Status>\w/ },
+  versioning: { ...SETTINGS.VersioningConfigXML, isEssential: true, ifSet: HAS_VERSIONING },
   "object-lock": { ...SETTINGS.ObjectLockConfigXML, ifSet: />Enabled</ },
   encryption: { ...SETTINGS.EncryptionConfigXML, ifSet: /<Rule/ },
   lifecycle: { ...SETTINGS.LifecycleConfigXML, ifSet: /<Rule/ },
@@ -57,7 +59,11 @@ const OF_OTHERS: Readonly<Record<string, Subresource>> = {
   policy: { title: "policy", read: settingsOfPolicy, isEssential: true },
   publicAccessBlock: {
     title: "public access block",
-    read: (text) => ({ publicAccessBlock: publicAccessBlockIn(parseXml(text, "PublicAccessBlockConfiguration")) }),
+    read(text) {
+      // Ceph 16 gives the root element another name.
+      const standard = text.replaceAll("BlockPublicAccessBlockConfiguration", "PublicAccessBlockConfiguration");
+      return { publicAccessBlock: publicAccessBlockIn(parseXml(standard, "PublicAccessBlockConfiguration")) };
+    },
     isEssential: true,
   },
   ownershipControls: {
@@ -109,6 +115,12 @@ export async function readBucket(
     });
   }
   return { name, settings, unknown };
+}
+
+/** Reads only what a listing needs. */
+export async function readVersioning(source: Source, bucket: string): Promise<Pick<BucketSettings, "versioning">> {
+  const text = (await fetchSetting(source, bucket, "versioning")) ?? "";
+  return HAS_VERSIONING.test(text) ? SETTINGS.VersioningConfigXML.read(text) : {};
 }
 
 export const NO_MASTER_KEY =

@@ -17,7 +17,9 @@ const PART_REQUESTS_COUNT = 4;
 /** The version was replaced or deleted after it was listed. */
 export class ChangedMeanwhile extends Error {
   constructor() {
-    super("it keeps changing in the source, or differs from its listing: repeat the import");
+    super(
+      "the source serves it otherwise than it lists it. Unless an application is changing it, copy it with rclone after the last run",
+    );
   }
 }
 
@@ -45,9 +47,9 @@ export class SourceVersion {
     this.source = source;
     this.bucket = bucket;
     this.listed = listed;
-    // versitygw lists a folder with the version id "null", but does not find it by that id.
-    const isPlainFolder = listed.name.endsWith("/") && listed.versionId === "null" && listed.isLatest;
-    this.request = { ...requestFor(bucket, listed), ...(isPlainFolder && { query: {} }) };
+    // versitygw lists a folder, or an object from before versioning, with the id "null", but does not find it by that id.
+    const isCurrentNull = listed.versionId === "null" && listed.isLatest;
+    this.request = { ...requestFor(bucket, listed), ...(isCurrentNull && { query: {} }) };
   }
 
   async open(method: "GET" | "HEAD"): Promise<OpenedVersion> {
@@ -72,11 +74,13 @@ export class SourceVersion {
   }
 
   /**
-   * Whether the type, headers or metadata differ from a stored digest. A copy onto itself changes them, and some servers
-   * keep the date and the ETag then, so no listing shows it. MinIO gives such a copy a new date.
+   * Whether the type, headers or metadata differ from a stored digest. A copy onto itself changes them and keeps the ETag,
+   * so only the date can show it in a listing. A date in whole seconds can't be relied on for that: it misses a copy within
+   * the same second, and versitygw does not renew it at all. Only such a version costs a request.
    */
   async hasOtherDescription(digest: string | undefined): Promise<boolean> {
-    if (this.source.isMinio || digest === undefined) return false;
+    const hasExactDate = this.source.isMinio || this.listed.modifiedMs % 1_000 !== 0;
+    if (hasExactDate || digest === undefined) return false;
     const differs = (headers: ObjectHeaders) => descriptionDigestOf(descriptionIn(headers, undefined)) !== digest;
     if (!differs(await this.headers())) return false;
     // The stored description is that of a download, to which a server may add other headers than to HEAD.
@@ -86,8 +90,7 @@ export class SourceVersion {
   }
 
   async tags(): Promise<Attributes["tags"]> {
-    const text = await this.subresource("tagging");
-    return text?.includes("<Tag>") ? tagsInXml(parseXml(text, "Tagging")) : undefined;
+    return tagsIn(await this.subresource("tagging"));
   }
 
   /** Returns the sizes of a multipart object's parts, or undefined if the server does not tell them. */
@@ -174,16 +177,38 @@ export async function isVersionAbsent(
   bucket: SourceBucket,
   version: Pick<VersionIdentity, "name" | "versionId">,
 ): Promise<boolean> {
+  const request = requestFor(bucket, version);
   try {
     // A response to HEAD would not show whether a 404 comes from a proxy.
-    (await source.connection.open(requestFor(bucket, version))).destroy();
-    return false;
+    const download = await source.connection.open(request);
+    download.destroy();
+    return download.headers.etag === '""' && (await isOnlyFolder(source, request));
   } catch (error) {
     if (isAbsent(error)) return true;
     const isDeleteMarker = hasStatus(error, 405);
     if (isDeleteMarker) return false;
     throw error;
   }
+}
+
+/** If a folder has taken the name of a deleted object, SeaweedFS answers GET with no bytes and no ETag, but HEAD with 404. */
+async function isOnlyFolder({ connection }: Source, request: SourceRequest): Promise<boolean> {
+  try {
+    await connection.read({ ...request, method: "HEAD" });
+    return false;
+  } catch (error) {
+    if (hasStatus(error, 404)) return true;
+    throw error;
+  }
+}
+
+/** Reads the tags of an object's current version. */
+export async function readTags(source: Source, bucket: SourceBucket, name: string): Promise<Attributes["tags"]> {
+  return tagsIn(await source.connection.subresource({ path: `${bucket.name}/${name}` }, "tagging"));
+}
+
+function tagsIn(text: string | undefined): Attributes["tags"] {
+  return text?.includes("<Tag>") ? tagsInXml(parseXml(text, "Tagging")) : undefined;
 }
 
 function requestFor(
@@ -211,6 +236,8 @@ function headersIn(headers: IncomingHttpHeaders): ObjectHeaders {
 function explain(error: unknown): never {
   if (hasStatus(error, 404, 405)) throw new ChangedMeanwhile();
   if (hasStatus(error, 400))
-    throw new Error(`${error.message}. If it has a customer-provided key (SSE-C), it can't be imported`);
+    throw new Error(
+      `${error.message}. If it has a customer-provided key (SSE-C), copy it with rclone after the last run`,
+    );
   throw error;
 }

@@ -12,10 +12,11 @@ import { haveSame, IMPORTED_SETTINGS, meaningOf, SETTING_TITLES, type SettingTit
 
 export const SWITCHED = "clients have changed the bucket in cask, so an import only adds objects with new keys";
 
-export const OTHER_BUCKET =
-  "cask has imported a bucket with this name from another server or account, as far as it can tell. Use the access key of that import, or copy the bucket with rclone";
+export const START_AFRESH = "To start afresh, delete the bucket in cask, and import it by name";
 
-/** Says that an import may fill a bucket. It outlives the bucket, unless an import deletes that. */
+export const OTHER_BUCKET = `cask has imported a bucket with this name, and nothing proves that this is the same one: it may be of another server or account. ${START_AFRESH}. To merge both, use rclone`;
+
+/** Says that an import may fill a bucket. It outlives the bucket, unless an import deletes that or starts it afresh. */
 export interface Claim {
   /** Distinguishes the ledger's entries from those of earlier buckets with this name. */
   readonly id: string;
@@ -43,6 +44,8 @@ export interface ClaimedBucket {
   readonly createdMs: number | null;
   /** Whether a client has deleted it in cask. */
   readonly isDeleted: boolean;
+  /** Whether it is deleted, and no later bucket with its name has objects. */
+  readonly canStartAfresh: boolean;
 }
 
 interface Opening {
@@ -51,6 +54,8 @@ interface Opening {
   /** The source in the bucket's claim, if the command has recognized the bucket by its objects. */
   readonly formerSource?: string | undefined;
   readonly wanted: BucketSettings;
+  /** If the bucket was deleted in cask, a new claim replaces the former one. */
+  readonly startsAfresh?: boolean | undefined;
   readonly isDryRun: boolean;
 }
 
@@ -92,7 +97,9 @@ export class ImportedBuckets {
         const { claim } = this.stored(name);
         if (!claim) return [];
         const { source: firstSource, createdMs } = claim;
-        return { name, source: sourceOf(claim), firstSource, createdMs, isDeleted: this.wasDeleted(name, claim) };
+        const isDeleted = this.wasDeleted(name, claim);
+        const canStartAfresh = isDeleted && !this.hasVersions(name);
+        return { name, source: sourceOf(claim), firstSource, createdMs, isDeleted, canStartAfresh };
       }),
     );
   }
@@ -108,7 +115,9 @@ export class ImportedBuckets {
     const { claim } = this.stored(bucket);
     if (!claim) throw refused("no import has created this bucket");
     if (this.wasDeleted(bucket, claim))
-      throw refused("the bucket was deleted in cask after an import, which never undoes that");
+      throw refused(
+        `it was deleted in cask after an import. ${this.hasVersions(bucket) ? START_AFRESH : "To start afresh, import it by name"}`,
+      );
     buckets.assertIntact(bucket);
     return claim;
   }
@@ -145,12 +154,13 @@ export class ImportedBuckets {
   }
 
   /** Creates the bucket, unless an earlier run has. Resolves with false if a dry run has left that undone. */
-  async open({ bucket, source, formerSource, wanted, isDryRun }: Opening): Promise<boolean> {
+  async open({ bucket, source, formerSource, wanted, startsAfresh, isDryRun }: Opening): Promise<boolean> {
     const { metastore, buckets, bucketRequests, replicator, ledger } = this.options;
     const { createdMs } = wanted;
     checkBucket(bucket);
     const since = await replicator.read(() => metastore.table.versionVector());
-    if (this.stored(bucket).claim) {
+    const former = this.stored(bucket).claim;
+    if (former && !(startsAfresh && this.wasDeleted(bucket, former))) {
       const claim = this.claimOf(bucket);
       if (sourceOf(claim) !== source) {
         const isSameBucket = sourceOf(claim) === formerSource || (createdMs !== null && claim.createdMs === createdMs);
@@ -206,6 +216,16 @@ export class ImportedBuckets {
     if (isDryRun) return;
     await bucketRequests.remove(bucket);
     await replicator.write({ needs: "current", store: () => metastore.records.delete(CLAIMS, bucket) });
+  }
+
+  /** Removes the claim of a bucket that was deleted in cask. */
+  async forget(bucket: string): Promise<void> {
+    const { metastore, replicator } = this.options;
+    const store = async () => {
+      const { claim } = this.stored(bucket);
+      if (claim && this.wasDeleted(bucket, claim)) await metastore.records.delete(CLAIMS, bucket);
+    };
+    await replicator.write({ needs: "current", store });
   }
 
   /** Start scripts create buckets. Such a one may be filled if that changes nothing about its behaviour. */

@@ -9,7 +9,7 @@ import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import type { Uses } from "../services.ts";
 import type { Reservation, VersionPlacer } from "../versions/restored-versions.ts";
 import type { Sidecars } from "../versions/sidecars.ts";
-import type { ImportedBuckets } from "./imported-buckets.ts";
+import { type ImportedBuckets, START_AFRESH } from "./imported-buckets.ts";
 import { refused } from "./ledger.ts";
 import { accessDigestOf } from "./settings.ts";
 
@@ -51,7 +51,9 @@ export class ImportedVersions {
       if (!metastore.table.hasForgottenDeletions(bucket, since)) return { objects, forgottenUntilMs: -1, isSwitched };
       // Lifecycle rules delete between two runs, which must not prevent the second one.
       if (!isSwitched && completeMs !== undefined) return { objects, forgottenUntilMs: completeMs, isSwitched };
-      throw refused("clients have changed the bucket in cask, and an import could undo their deletions");
+      throw refused(
+        `clients have changed the bucket in cask, and an import could undo their deletions. ${START_AFRESH}`,
+      );
     });
   }
 

@@ -17,6 +17,8 @@ interface Entry {
   readonly digest: string;
   /** Set during a change, whose outcome is unknown if the node crashes. */
   readonly isChanging?: true;
+  /** For a subject that was created in cask: the source that had it too. */
+  readonly alsoIn?: string | undefined;
 }
 
 const ENTRIES = collection("imported/", { entry: json<Entry>(v.object({ source: text, digest: text })) });
@@ -28,7 +30,7 @@ export interface Subject {
   readonly source: string;
   /** Returns its present state without secrets, or null if it does not exist. */
   readonly state: () => unknown;
-  /** The same state as release 0.8 described it, if that differs. */
+  /** The same state as earlier releases described it, if that differs. */
   readonly formerState?: () => unknown;
   readonly isAsWanted: () => boolean | Promise<boolean>;
   /** Throws if the change is not possible. */
@@ -47,13 +49,12 @@ export class ImportLedger {
 
   /** Returns the rest of the names that begin with a prefix, and were imported from this source. */
   namesFrom(source: string, prefix: string): Promise<string[]> {
-    const { metastore, replicator } = this.options;
-    return replicator.read(() =>
-      metastore.records
-        .list(ENTRIES, prefix)
-        .filter(([, record]) => record.state === "present" && record.value.entry.source === source)
-        .map(([name]) => name),
-    );
+    return this.namesWhere(prefix, (entry) => entry.source === source);
+  }
+
+  /** Like `namesFrom`, for what was created in cask, and this source has had too. */
+  namesSharedWith(source: string, prefix: string): Promise<string[]> {
+    return this.namesWhere(prefix, (entry) => entry.alsoIn === source);
   }
 
   /** Whether an import has ever changed the subject. Call it after a read barrier. */
@@ -70,10 +71,11 @@ export class ImportLedger {
   }
 
   /** Remembers a subject that exists in cask without an import, so that no import brings it back after its removal. */
-  noteOwn({ name, state }: Pick<Subject, "name" | "state">): Promise<void> {
+  noteOwn({ name, state }: Pick<Subject, "name" | "state">, alsoIn?: string): Promise<void> {
     return this.mutex.run(name, async () => {
-      const isKnown = await this.options.replicator.read(() => this.has(name));
-      if (!isKnown) await this.note({ name, source: NO_SOURCE, state });
+      const entry = await this.options.replicator.read(() => this.entryOf(name));
+      if (!entry) await this.store(name, { source: NO_SOURCE, digest: digestOf(await state()), alsoIn });
+      else if (entry.source === NO_SOURCE && alsoIn && !entry.alsoIn) await this.store(name, { ...entry, alsoIn });
     });
   }
 
@@ -105,6 +107,16 @@ export class ImportLedger {
   /** Records the present state as the import's own. */
   async note({ name, source, state }: Pick<Subject, "name" | "source" | "state">): Promise<void> {
     await this.store(name, { source, digest: digestOf(await state()) });
+  }
+
+  private namesWhere(prefix: string, isWanted: (entry: Entry) => boolean): Promise<string[]> {
+    const { metastore, replicator } = this.options;
+    return replicator.read(() =>
+      metastore.records
+        .list(ENTRIES, prefix)
+        .filter(([, record]) => record.state === "present" && isWanted(record.value.entry))
+        .map(([name]) => name),
+    );
   }
 
   private entryOf(name: string): Entry | undefined {

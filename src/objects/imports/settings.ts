@@ -1,5 +1,6 @@
 /** The bucket settings that an import brings, and how they are compared. */
 
+import type { LifecycleRule } from "../../buckets/lifecycle-rules.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import type { SettingName } from "../../buckets/settings-table.ts";
 import { isMarked } from "../../iam/policy/minio.ts";
@@ -28,8 +29,9 @@ export function valuesOf(title: SettingTitle, settings: BucketSettings): Partial
   return Object.fromEntries(IMPORTED_SETTINGS[title].map((name) => [name, settings[name]]));
 }
 
-/** Like `valuesOf`, but the same however a policy is spelled. */
+/** Like `valuesOf`, but the same however a policy or a lifecycle rule is spelled. */
 export function meaningOf(title: SettingTitle, settings: BucketSettings): unknown {
+  if (title === "lifecycle rules") return meaningOfRules(settings.lifecycle?.rules ?? []);
   return title === "policy" ? meaningOfPolicy(settings.policy) : valuesOf(title, settings);
 }
 
@@ -53,6 +55,14 @@ export function meaningOfPolicy(policy: string | null): unknown {
     digestOf(asSets({ ...statement, Sid: [], Principal: [] })),
   );
   return { isOfMinio: isMarked(policy), version: JSON.parse(policy).Version, statements: statements.sort() };
+}
+
+/** Clients and servers make up the ids of rules, and write the same filter in several forms. */
+function meaningOfRules(rules: readonly LifecycleRule[]): string[] {
+  const meanings = rules.map(({ id: _id, form: _form, prefix = "", tags = [], endsMarkers = false, ...rest }) =>
+    digestOf({ ...rest, prefix, tags: tags.toSorted(), endsMarkers }),
+  );
+  return meanings.sort();
 }
 
 function asSets(value: unknown): unknown {

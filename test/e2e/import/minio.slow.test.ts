@@ -233,6 +233,65 @@ check("after the first switch, existing users stay, while other buckets and new 
   expect(await keysIn("site")).toEqual([]);
 });
 
+check("a bucket that is deleted in cask and named starts afresh, and users follow the source again", async () => {
+  await start();
+  await fill("history", "changed", "deleted");
+  await addUser(inMinio, "former", "readonly");
+  await importFully(minio, cask);
+  await inCask.put("history/smoke-test", "1");
+  await inMinio.put("history/changed", "2");
+  await inMinio.send("DELETE /history/deleted");
+  await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=former");
+  expect((await importPartly(minio, cask, "--delete")).output).toContain("To start afresh, delete the bucket in cask");
+
+  for (const { Key, VersionId } of await versionsOf(cask, "history"))
+    await cask.s3.deleteObject({ Bucket: "history", Key, VersionId });
+  await inCask.send("DELETE /history");
+  expect((await importPartly(minio, cask, "--delete")).output).toContain("To start afresh, import it by name");
+  await importFully(minio, cask, "history", "--delete", "--dry-run");
+  expect(await statusOf("/history")).toBe(404);
+  expect(await statusOf("/", "former")).toBe(200);
+
+  await importFully(minio, cask, "history", "--delete");
+  expect(await statusOf("/", "former")).toBe(403);
+
+  await fill("gone");
+  await importFully(minio, cask);
+  for (const writer of [inMinio, inCask]) await writer.send("DELETE /gone");
+  await importFully(minio, cask, "gone");
+  await addUser(inMinio, "shop", "readonly");
+  await importFully(minio, cask);
+  await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=shop");
+  await inMinio.put("history/changed", "3");
+  await importFully(minio, cask, "--delete");
+  await expectSame();
+});
+
+check("names a user that a script has created on both, and a policy that the source is not seen to apply", async () => {
+  await start();
+  for (const writer of [inMinio, inCask]) await addUser(writer, "scripted", "readonly");
+  await importFully(minio, cask);
+  await importFully(await Server.start(MINIO, await newFolder()), cask, "--delete");
+  await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=scripted");
+  await fill("inbox");
+  await inMinio.send("PUT /inbox?policy", forEverybody(allow("PutObject", "inbox/*")));
+  await fill("site");
+  await inMinio.send("PUT /site?policy", forEverybody(allow("GetObject", "site/*")));
+  await fill("uploads");
+  const asMcSetsIt = forEverybody(allow("PutObject", "uploads/*"), allow("ListBucketMultipartUploads", "uploads"));
+  await inMinio.send("PUT /uploads?policy", asMcSetsIt);
+  relay.on(/cask-import-probe/, () => ({ status: 401, body: Buffer.from("log in first") }));
+
+  const { output } = await importPartly(relay, cask, "--delete");
+  expect(output).toContain("the access key scripted: it was created in cask");
+  for (const bucket of ["inbox", "site"]) {
+    expect(output).toContain(`the policy of the bucket ${bucket}: the source was not seen`);
+    expect(await statusOf(`/${bucket}?policy`)).toBe(404);
+  }
+  await importPartly(minio, cask);
+  for (const bucket of ["site", "uploads"]) expect(await statusOf(`/${bucket}?policy`)).toBe(200);
+});
+
 check("keeps the limits of service accounts that an older MinIO exports without them", async () => {
   await start();
   await fill("docs", "SHA1");
@@ -329,7 +388,7 @@ check("deletes nothing after a failed or incomplete listing", async () => {
     replacing(/<IsTruncated>false/, "<IsTruncated>true"),
     replacing(/<(Contents|Version)>.*?<\/\1>/, ""),
   ]) {
-    relay.on(/encoding-type|export-iam/, fault);
+    relay.on(/metadata=true|export-iam/, fault);
     await importPartly(relay, cask, "--delete");
   }
   expect(await record(cask)).toEqual(before);

@@ -4,7 +4,7 @@ import { DEFAULTS } from "../../../src/buckets/settings.ts";
 import { allow, deny, forEverybody } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";
-import { failure, type HostedBucket, Provider } from "../../support/import/provider.ts";
+import { type Asked, failure, type HostedBucket, Provider } from "../../support/import/provider.ts";
 import { nightly } from "../../support/long-run.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { keyOf, versionsOf, Writer } from "../../support/takeover/sample.ts";
@@ -54,6 +54,8 @@ const bodyOf = async (key: string) => (await cask.send(`GET /${name}/${encodeURI
 const anonymousStatusOf = async (path: string) => (await cask.send(`GET /${name}${path}`, "", {}, null)).status;
 const hasSetting = async (subresource: string) => (await cask.send(`GET /${name}?${subresource}`)).status === 200;
 const publicPolicy = () => forEverybody(allow("GetObject", `${name}/*`));
+const refuseAnonymous = ({ headers }: Asked, isPrivate: boolean) =>
+  isPrivate && !headers.authorization ? failure(403, "AccessDenied") : undefined;
 const withKeyOf = (account: string) => ({ url: provider.url, key: keyOf(account) });
 
 describe("after a client has changed a bucket", () => {
@@ -80,15 +82,17 @@ describe("after a client has changed a bucket", () => {
 
   test("an import adds nothing that is public only in cask, and deletes no bucket", async () => {
     const bucket = provider.add(name, { page: "1" });
+    provider.add(`${name}-other`);
     bucket.settings["policy"] = publicPolicy();
     provider.servesAnonymously = true;
+    provider.intercept = (asked) => refuseAnonymous(asked, asked.bucket !== name);
     await importFully(provider, cask);
     await inCask.put(`${name}/own`, "own");
 
     delete bucket.settings["policy"];
     bucket.objects.set("secret", { body: "2" });
     expect((await importPartly(provider, cask)).output).toContain(`${name}/secret: `);
-    provider.accounts.clear();
+    provider.accounts.get(ROOT.name)?.delete(name);
     expect((await importPartly(provider, cask, "--delete")).output).toContain("the source has deleted it");
     expect(await keysIn()).toEqual(["own", "page"]);
   });
@@ -107,6 +111,29 @@ describe("after a client has changed a bucket", () => {
     expect(await bodyOf("page")).toBe("2");
   });
 
+  test("only by sending its lifecycle rule again in another form, the import goes on", async () => {
+    const bucket = provider.add(name, { page: "1" });
+    bucket.settings["lifecycle"] = LIFECYCLE;
+    await importFully(provider, cask);
+    const Rules = [{ Status: "Enabled", Prefix: "tmp/", Expiration: { Days: 1 } } as const];
+    await cask.s3.putBucketLifecycleConfiguration({ Bucket: name, LifecycleConfiguration: { Rules } });
+    bucket.objects.set("page", { body: "2" });
+    await importFully(provider, cask);
+    expect(await bodyOf("page")).toBe("2");
+  });
+
+  test("its own objects are no difference, and a bucket that it has filled again does not start afresh", async () => {
+    provider.add(name, { a: "1" });
+    await importFully(provider, cask);
+    await inCask.put(`${name}/own`, "own");
+    await importFully(provider, cask, "--delete");
+    for (const path of ["/a", "/own", ""]) await inCask.send(`DELETE /${name}${path}`);
+    await inCask.send(`PUT /${name}`);
+    await inCask.put(`${name}/own`, "own");
+    await importPartly(provider, cask, name, "--delete");
+    expect(await keysIn()).toEqual(["own"]);
+  });
+
   test("during a run, that run overwrites and deletes nothing more", async () => {
     const bucket = provider.add(name, { changed: "1", deleted: "1" });
     await importFully(provider, cask);
@@ -122,13 +149,50 @@ describe("after a client has changed a bucket", () => {
 });
 
 describe("at one address", () => {
+  test.each(["Provider", "VERSITYGW"])("a second %s with the same key deletes and overwrites nothing", async (kind) => {
+    provider.serverName = kind;
+    provider.add(name, { both: "first", only: "first" });
+    provider.add(`${name}-assets`, { logo: "first" });
+    await importFully(provider, cask);
+    provider.accounts.clear();
+    expect((await importPartly(provider, cask, "--delete")).output).toContain(
+      `${name}-assets: the source does not list`,
+    );
+
+    provider.add(name, { both: "second" });
+    provider.add(`${name}-new`, { a: "second" });
+    // In the second run, the server has a bucket in cask, which must not prove it to be the first server.
+    for (let run = 0; run < 2; run++)
+      expect((await importPartly(provider, cask, "--delete")).output).toContain(`${name}: cask has imported a bucket`);
+    expect(await keysIn()).toEqual(["both", "only"]);
+    expect(await bodyOf("both")).toBe("first");
+
+    for (const path of ["/both", "/only", ""]) await inCask.send(`DELETE /${name}${path}`);
+    await importFully(provider, cask, name, "--delete");
+    expect(await bodyOf("both")).toBe("second");
+    await importPartly(provider, cask, "--delete");
+    expect(await keysIn(`${name}-assets`)).toEqual(["logo"]);
+  });
+
+  test("a gateway without any unchanged object goes on with a bucket that keeps its keys, but deletes no other", async () => {
+    provider.serverName = "VERSITYGW";
+    provider.add(name, { a: "1" });
+    provider.add(`${name}-gone`, { a: "1" });
+    await importFully(provider, cask);
+    provider.accounts.clear();
+    provider.add(name, { a: "2" });
+    for (let run = 0; run < 2; run++) await importPartly(provider, cask, "--delete");
+    expect(await bodyOf("a")).toBe("2");
+    expect(await keysIn(`${name}-gone`)).toEqual(["a"]);
+  });
+
   test("a second account neither changes nor deletes the buckets of the first", async () => {
     provider.add(name, { logo: "shop", photo: "shop" }, "shop");
     provider.add(`${name}-other`, { invoice: "shop" }, "shop");
     await importFully(withKeyOf("shop"), cask);
     provider.add(`${name}-posts`, { post: "blog" }, "blog");
     const { output } = await importFully(withKeyOf("blog"), cask, "--delete");
-    expect(output).toContain(`${name}-other came from the same address with another access key`);
+    expect(output).toContain("from other addresses or access keys");
 
     provider.add(name, { logo: "blog" }, "blog");
     expect((await importPartly(withKeyOf("blog"), cask, "--delete")).output).toContain("another server or account");
@@ -147,7 +211,9 @@ describe("at one address", () => {
     await importFully(withKeyOf("rotated"), cask, "--delete");
     expect(await keysIn()).toEqual(["kept"]);
 
-    provider.accounts.clear();
+    provider.add(`${name}-other`, {}, "rotated");
+    await importFully(withKeyOf("rotated"), cask);
+    provider.accounts.get("rotated")?.delete(name);
     await importFully(withKeyOf("rotated"), cask, "--delete");
     expect((await cask.send(`GET /${name}`)).status).toBe(404);
   });
@@ -200,6 +266,54 @@ test("at another address, a creation date without milliseconds needs a common ve
   namesake.objects.set("a", { body: "production" }).set("b", { body: "moved" });
   await importFully(other, cask, "--delete");
   expect(await keysIn()).toEqual(["a", "b"]);
+});
+
+test("at another address, a gateway goes on, and a bucket that it has deleted is named", async () => {
+  const moved = await startProvider();
+  for (const each of [provider, moved]) each.serverName = "VERSITYGW";
+  provider.add(`${name}-gone`, { a: "1" });
+  provider.add(name, { a: "1" });
+  await importFully(provider, cask);
+  moved.add(name, { a: "1", b: "2" });
+  expect((await importPartly(moved, cask, "--delete")).output).toContain(`${name}-gone: the source does not list it`);
+  expect(await keysIn()).toEqual(["a", "b"]);
+});
+
+describe("the final comparison", () => {
+  test("names what has changed during the run, and counts what it does not print", async () => {
+    const { objects } = provider.add(name, { changed: "1", deleted: "1" });
+    provider.intercept = ({ query, headers }) => {
+      if (!query.has("max-keys") || !headers.authorization) return undefined;
+      objects.set("changed", { body: "2" }).delete("deleted");
+      for (let i = 0; i < 30; i++) objects.set(`new/${i}`, { body: "2" });
+      return undefined;
+    };
+    const { output, totals } = await importPartly(provider, cask);
+    expect(totals).toMatchObject({ problems: 0, differences: 32 });
+    expect(output).toContain(`Differs: ${name}/changed: it has another size or ETag`);
+    expect(output).toContain(`Differs: the bucket ${name}: 12 more objects`);
+    expect(output.match(/^Differs/gm)).toHaveLength(21);
+    await importFully(provider, cask, "--delete");
+  });
+
+  test.each([
+    ["a folder", "/site/index.html: anonymous clients can download it", ({ key }: Asked) => key.startsWith("site/")],
+    ["the listing", ": anonymous clients can read it", ({ key }: Asked) => key === ""],
+  ])("names %s that the source publishes without a policy", async (_title, message, isPublic) => {
+    provider.add(name, { a: "1", "site/index.html": "1" });
+    provider.servesAnonymously = true;
+    provider.intercept = (asked) => refuseAnonymous(asked, !isPublic(asked));
+    const { output, totals } = await importPartly(provider, cask);
+    expect(output).toContain(name + message);
+    expect(totals.differences).toBe(1);
+    expect(await anonymousStatusOf("/site/index.html")).toBe(403);
+  });
+
+  test("that can't list the source is no success", async () => {
+    provider.add(name, { a: "1" });
+    provider.intercept = ({ query }) => (query.has("max-keys") ? failure(403, "AccessDenied") : undefined);
+    expect((await importPartly(provider, cask)).output).toContain(`the bucket ${name} can't be compared`);
+  });
 });
 
 describe("what deletes or publishes", () => {
@@ -291,9 +405,27 @@ describe("every listed object arrives or is named", () => {
     for (const key of KEYS) expect(await bodyOf(key)).toBe(key);
   });
 
+  test("a key that XML can't carry arrives beside others", async () => {
+    const keys = [...KEYS, "line\nfeed", "Icon\r"];
+    provider.add(name, Object.fromEntries(keys.map((key) => [key, key])));
+    await importFully(provider, cask);
+    for (const key of keys) expect(await bodyOf(key)).toBe(key);
+  });
+
+  test("a repeat asks about no object whose date has milliseconds", async () => {
+    const { objects } = provider.add(name);
+    objects.set("a", { body: "1", modified: "2024-05-06T07:08:09.123Z" });
+    await importFully(provider, cask);
+    const asked: string[] = [];
+    provider.intercept = ({ method, key, headers }) =>
+      void (method === "HEAD" && headers.authorization && asked.push(key));
+    await importFully(provider, cask);
+    expect(asked).toEqual([]);
+  });
+
   test("one with a wrong key is named, but not one that is deleted during the run", async () => {
     const bucket = provider.add(name, { deleted: "1", "M\xfcller": "1" });
-    provider.encodeKey = (key) => encodeURIComponent(key.replace("\xfc", "\ufffd"));
+    provider.listedAs = (key) => key.replace("\xfc", "\ufffd");
     provider.intercept = ({ key }) => void (key === "deleted" && bucket.objects.delete(key));
     const { output, totals } = await importPartly(provider, cask);
     expect(output).toContain("ller: the source lists it, but does not serve it");

@@ -8,6 +8,7 @@ import { ROOT } from "../takeover/server.ts";
 export interface HostedObject {
   readonly body: string;
   readonly etag?: string;
+  readonly modified?: string;
   readonly headers?: Record<string, string>;
   /** Documents by the name of their subresource. */
   readonly subresources?: Record<string, string>;
@@ -34,6 +35,9 @@ export interface Answer {
   readonly body?: string;
 }
 
+export const LISTINGS = ["ListBuckets", "ListObjects", "ListObjectsV2", "ListObjectVersions"] as const;
+type Listing = (typeof LISTINGS)[number];
+
 export const failure = (status: number, code: string, more = ""): Answer => ({
   status,
   body: `<Error><Code>${code}</Code><Message>${code}</Message>${more}</Error>`,
@@ -50,9 +54,13 @@ export class Provider {
   servesAnonymously = false;
   serverName = "Provider";
   pageCount = 1_000;
+  listedAs = (key: string) => key;
+  /** These three apply to listings with `encoding-type`. */
   encodeKey = (key: string) => encodeURIComponent(key).replaceAll("%20", "+");
   encodeMarker = (key: string) => this.encodeKey(key);
   declaresEncoding = true;
+  /** May change the names in one page of a listing. */
+  distort: (listing: Listing, names: string[]) => string[] = (_listing, names) => names;
   /** May answer in the server's place. */
   intercept: (asked: Asked) => Answer | undefined | Promise<Answer | undefined> = () => undefined;
   readonly accounts = new Map<string, Map<string, HostedBucket>>();
@@ -96,8 +104,8 @@ export class Provider {
     if (!signer && !this.servesAnonymously) return failure(403, "AccessDenied");
     const buckets = this.accounts.get(signer ?? ROOT.name) ?? new Map<string, HostedBucket>();
     if (name === "") {
-      const rows = [...buckets].map(
-        ([each, { created }]) => `<Bucket><Name>${each}</Name><CreationDate>${created}</CreationDate></Bucket>`,
+      const rows = this.distort("ListBuckets", [...buckets.keys()]).map(
+        (each) => `<Bucket><Name>${each}</Name><CreationDate>${buckets.get(each)?.created}</CreationDate></Bucket>`,
       );
       return {
         status: 200,
@@ -122,28 +130,36 @@ export class Provider {
 
   private list({ objects }: HostedBucket, query: URLSearchParams): Answer {
     const hasVersions = query.has("versions");
-    const keys = [...objects.keys()]
-      .filter((key) => key.startsWith(query.get("prefix") ?? "") && key > (query.get("key-marker") ?? ""))
-      .sort();
+    const ofObjects = query.has("list-type") ? "ListObjectsV2" : "ListObjects";
+    const listing = hasVersions ? "ListObjectVersions" : ofObjects;
+    const isEncoded = query.has("encoding-type");
+    const after = query.get("key-marker") ?? query.get("marker") ?? query.get("continuation-token") ?? "";
+    const keys = [...objects.keys()].filter((key) => key.startsWith(query.get("prefix") ?? "") && key > after).sort();
     const page = keys.slice(0, this.pageCount);
     const element = hasVersions ? "Version" : "Contents";
-    const rows = page.map((key) => {
+    const rows = this.distort(listing, page).map((key) => {
       const object = objects.get(key) as HostedObject;
       const fields = [
-        `<Key>${escaped(this.encodeKey(key))}</Key>`,
+        `<Key>${escaped(isEncoded ? this.encodeKey(this.listedAs(key)) : this.listedAs(key))}</Key>`,
         hasVersions ? "<VersionId>v1</VersionId>" : "",
-        "<LastModified>2024-05-06T07:08:09.000Z</LastModified>",
+        `<LastModified>${object.modified ?? "2024-05-06T07:08:09.000Z"}</LastModified>`,
         `<ETag>${etagOf(object)}</ETag><Size>${Buffer.byteLength(object.body)}</Size>`,
       ];
       return `<${element}>${fields.join("")}</${element}>`;
     });
     const isTruncated = page.length < keys.length;
     const fields = [
-      this.declaresEncoding ? "<EncodingType>url</EncodingType>" : "",
+      isEncoded && this.declaresEncoding ? "<EncodingType>url</EncodingType>" : "",
       `<IsTruncated>${isTruncated}</IsTruncated>`,
-      isTruncated ? `<NextKeyMarker>${escaped(this.encodeMarker(page.at(-1) ?? ""))}</NextKeyMarker>` : "",
+      isTruncated ? this.positionAfter(page.at(-1) ?? "", listing, isEncoded) : "",
     ];
     const root = hasVersions ? "ListVersionsResult" : "ListBucketResult";
     return { status: 200, body: `<${root}>${[...fields, ...rows].join("")}</${root}>` };
+  }
+
+  private positionAfter(key: string, listing: Listing, isEncoded: boolean): string {
+    if (listing === "ListObjectsV2") return `<NextContinuationToken>${escaped(key)}</NextContinuationToken>`;
+    const element = listing === "ListObjects" ? "NextMarker" : "NextKeyMarker";
+    return `<${element}>${escaped(isEncoded ? this.encodeMarker(key) : key)}</${element}>`;
   }
 }

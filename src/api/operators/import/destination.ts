@@ -1,4 +1,4 @@
-import type { Destination } from "../../../protocol/import.ts";
+import { type Destination, PROTOCOL_VERSION } from "../../../protocol/import.ts";
 import type { OperatorContext } from "../../../serving/context.ts";
 import { usableBytesOf } from "../../../serving/status/capacity.ts";
 import { takeSurvey } from "../../../serving/status/survey.ts";
@@ -15,7 +15,10 @@ export async function describeDestination(context: OperatorContext, source: stri
   const unclaimed = await objects.importedBuckets.unclaimedNames();
   const claimedBuckets = await objects.importedBuckets.claimed();
   const ofSource = claimedBuckets.filter((bucket) => bucket.source === source && !bucket.isDeleted);
+  const sharedKeys = new Set(await importLedger.namesSharedWith(source, KEY_ENTRIES));
   return {
+    protocolVersion: PROTOCOL_VERSION,
+    sharedKeys: keys.map(({ name }) => name).filter((name) => sharedKeys.has(name)),
     configuredKeys: keys.filter(({ createdMs }) => createdMs === null),
     masterKeys: keyring.ids.flatMap((id) => [id, keyring.nameOf(id)]),
     webhooks: targets.names,

@@ -72,10 +72,13 @@ export async function setKey(context: Context, { source, name, key, isDryRun }: 
 }
 
 /** Remembers which of the source's access keys cask has by itself, so that no import brings them back after their removal. */
-export async function noteKeys({ objects, storedKeys }: Context, { names }: RequestOf<"noteKeys">): Promise<void> {
+export async function noteKeys(
+  { objects, storedKeys }: Context,
+  { source, names }: RequestOf<"noteKeys">,
+): Promise<void> {
   for (const row of await storedKeys.current()) {
     if (!names.includes(row.name)) continue;
-    await objects.importLedger.noteOwn({ name: KEY_ENTRIES + row.name, state: () => stateOf(row) });
+    await objects.importLedger.noteOwn({ name: KEY_ENTRIES + row.name, state: () => stateOf(row) }, source);
   }
 }
 

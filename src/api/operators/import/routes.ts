@@ -11,7 +11,7 @@ import { authorize } from "../../../serving/authorize.ts";
 import type { OperatorContext } from "../../../serving/context.ts";
 import { describeDestination } from "./destination.ts";
 import { noteKeys, setKey, setPolicy } from "./iam.ts";
-import { listImported, lookUpImported, putMarker, putObject } from "./versions.ts";
+import { listCurrent, listImported, lookUpImported, putMarker, putObject } from "./versions.ts";
 
 /** `POST /import/`: the steps of `cask import`. Each may be repeated. */
 export function importRoutes(context: OperatorContext): Router {
@@ -57,10 +57,14 @@ async function answer(
       return importedBuckets.noteSwitch(request.bucket).then(changed);
     case "removeBucket":
       return importedBuckets.remove(request.bucket, request.isDryRun).then(changed);
+    case "forgetBucket":
+      return importedBuckets.forget(request.bucket).then(changed);
     case "lookUp":
       return lookUpImported(context, request);
     case "list":
       return listImported(context, request, signal);
+    case "listCurrent":
+      return listCurrent(context, request, signal);
     case "putMarker":
       return putMarker(context, request).then(changed);
     case "putObject":

@@ -50,6 +50,21 @@ export async function listImported(
   };
 }
 
+/** Lists a bucket as ListObjectsV2 does, whoever has written its objects. */
+export async function listCurrent(
+  { objects }: OperatorContext,
+  { bucket, from }: RequestOf<"listCurrent">,
+  signal: AbortSignal,
+): Promise<AnswerTo<"listCurrent">> {
+  const { files, next } = await objects.list(bucket, { from, limit: PAGE_COUNT, signal });
+  const current = files.map((object) => {
+    const { name, sizeBytes, details } = object;
+    const isPublic = objects.buckets.isPublic({ bucket, name, acl: details.acl });
+    return { name, sizeBytes, etag: etagOf(object), modifiedMs: details.modifiedMs, isPublic };
+  });
+  return { objects: current, next, hasPolicy: objects.buckets.settings(bucket).policy !== null };
+}
+
 function describe(version: Version): StoredVersion {
   const { id, name, publication } = version;
   const position = { id, name, versionId: version.details.foreignId ?? "null", order: publication.order };
