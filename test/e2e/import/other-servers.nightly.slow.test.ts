@@ -1,25 +1,29 @@
 import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { S3 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
 import { importFully } from "../../support/import/command.ts";
+import { LargeBucketMove } from "../../support/import/large-bucket.ts";
 import { SwitchingMove } from "../../support/import/switching.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import {
-  keyWithDigit,
   type OtherServer,
+  startCeph,
   startGarage,
+  startMinio,
   startSeaweedFs,
   startVersitygw,
 } from "../../support/s3/other-servers.ts";
 import { noise, versionsOf } from "../../support/takeover/sample.ts";
 import { CASK, Server } from "../../support/takeover/server.ts";
 
-const isPossible = ["garage", "weed", "versitygw"].every((program) => !spawnSync(program, ["help"]).error);
-if (!isPossible) console.log("imports from other servers are skipped: garage, weed or versitygw is not installed");
-const check = isPossible ? test : test.skip;
+const PROGRAMS = ["garage", "weed", "versitygw", "minio", "radosgw"];
+const missing = PROGRAMS.filter((program) => spawnSync(program, ["--version"]).error);
+if (missing.length > 0) console.log(`imports from other servers are skipped: ${missing.join(", ")} not installed`);
+const check = missing.length === 0 ? test : test.skip;
 jest.setTimeout(400_000);
 
 const Bucket = "docs";
@@ -41,7 +45,7 @@ async function seenIn(s3: S3, Key: string, VersionId?: string) {
   return { Key, sha1, ETag, LastModified, ContentType, Metadata, TagCount };
 }
 
-async function expectObjectsToMove(): Promise<void> {
+async function expectObjectsToMove({ partCount } = { partCount: 3 }): Promise<void> {
   const { s3 } = source;
   await s3.createBucket({ Bucket });
   const CORSRules = [{ AllowedOrigins: ["https://example.com"], AllowedMethods: ["GET"] }];
@@ -67,12 +71,18 @@ async function expectObjectsToMove(): Promise<void> {
   for (const key of [...KEYS.slice(0, -1), "large", "parts"])
     expect(await seenIn(cask.s3, key)).toEqual(await seenIn(s3, key));
   expect((await cask.s3.getBucketCors({ Bucket })).CORSRules).toMatchObject(CORSRules);
-  expect((await cask.s3.headObject({ Bucket, Key: "parts", PartNumber: 1 })).PartsCount).toBe(3);
+  expect((await cask.s3.headObject({ Bucket, Key: "parts", PartNumber: 1 })).PartsCount).toBe(partCount);
 }
 
 check("imports from Garage", async () => {
   source = await startGarage(await folders.make());
   await expectObjectsToMove();
+});
+
+check("imports from Ceph", async () => {
+  source = await startCeph(await folders.make());
+  // Ceph 16 does not tell the sizes of parts.
+  await expectObjectsToMove({ partCount: 1 });
 });
 
 check("imports from SeaweedFS, with its version ids", async () => {
@@ -97,26 +107,64 @@ check("imports from SeaweedFS, with its version ids", async () => {
   expect((await importFully(source, cask, Bucket, "--delete")).totals).toMatchObject({ copied: 0, deleted: 1 });
 });
 
-check.each([
+const SERVERS = [
   { title: "Garage", start: startGarage, hasVersioning: false, hasPolicies: false },
   { title: "SeaweedFS", start: startSeaweedFs, hasVersioning: true, hasPolicies: true },
   { title: "versitygw", start: startVersitygw, hasVersioning: true, hasPolicies: true },
-])("no run undoes, publishes or revives anything around the switch from $title", async ({ start, ...features }) => {
+  { title: "MinIO", start: startMinio, hasVersioning: true, hasPolicies: true },
+  { title: "Ceph", start: startCeph, hasVersioning: true, hasPolicies: true },
+];
+
+check.each(SERVERS)("exit code 0 means equal for a large bucket of $title", async ({ title, start, hasVersioning }) => {
   source = await start(await folders.make());
-  const stranger = await start(await folders.make(), keyWithDigit(2));
-  try {
-    const folder = join(await folders.make(), "data");
-    await new SwitchingMove({ seed: 1, roundCount: 8, source: { ...source, ...features }, stranger, folder }).run();
-  } finally {
-    await stranger.stop();
-  }
+  const exitCodes = await new LargeBucketMove(source, cask, 1).run(hasVersioning);
+  // SeaweedFS leaves folders out of a ListObjectVersions that has several pages.
+  if (title !== "SeaweedFS") expect(exitCodes).toEqual([0, 0]);
 });
 
-check("imports a folder in a versioned bucket of versitygw", async () => {
+check("imports a large bucket of SeaweedFS without versioning", async () => {
+  source = await startSeaweedFs(await folders.make());
+  expect(await new LargeBucketMove(source, cask, 2).run(false)).toEqual([0, 0]);
+});
+
+check("brings a later legal hold from SeaweedFS, and deletes an object whose name a folder has taken", async () => {
+  source = await startSeaweedFs(await folders.make());
+  const { s3 } = source;
+  await s3.createBucket({ Bucket: "vault", ObjectLockEnabledForBucket: true });
+  const { VersionId } = await s3.putObject({ Bucket: "vault", Key: "a", Body: "1" });
+  await s3.createBucket({ Bucket });
+  await s3.putObject({ Bucket, Key: "a", Body: "1" });
+  await importFully(source, cask);
+
+  await sleep(1_000); // the hold gives the version a new date, in whole seconds
+  await s3.putObjectLegalHold({ Bucket: "vault", Key: "a", VersionId, LegalHold: { Status: "ON" } });
+  await s3.deleteObject({ Bucket, Key: "a" });
+  await s3.putObject({ Bucket, Key: "a/b", Body: "1" });
+  await importFully(source, cask, "--delete");
+  expect((await cask.s3.headObject({ Bucket: "vault", Key: "a" })).ObjectLockLegalHoldStatus).toBe("ON");
+  expect((await versionsOf(cask, Bucket)).map(({ Key }) => Key)).toEqual(["a/b"]);
+});
+
+check.each(SERVERS)(
+  "no run undoes, publishes or revives anything around the switch from $title",
+  async ({ start, ...features }) => {
+    source = await start(await folders.make());
+    const stranger = await start(await folders.make());
+    try {
+      const folder = join(await folders.make(), "data");
+      await new SwitchingMove({ seed: 1, roundCount: 8, source: { ...source, ...features }, stranger, folder }).run();
+    } finally {
+      await stranger.stop();
+    }
+  },
+);
+
+check("imports a folder, and an object from before versioning, from versitygw", async () => {
   source = await startVersitygw(await folders.make());
   await source.s3.createBucket({ Bucket });
+  await source.s3.putObject({ Bucket, Key: "earlier", Body: "1" });
   await source.s3.putBucketVersioning({ Bucket, VersioningConfiguration: { Status: "Enabled" } });
   await source.s3.putObject({ Bucket, Key: "folder/", Body: Buffer.alloc(0) });
-  expect((await importFully(source, cask)).totals.copied).toBe(1);
+  expect((await importFully(source, cask)).totals.copied).toBe(2);
   expect((await importFully(source, cask)).totals.copied).toBe(0);
 });

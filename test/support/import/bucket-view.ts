@@ -3,7 +3,7 @@
 import type { S3 } from "@aws-sdk/client-s3";
 import { sendRaw } from "../s3/signed-request.ts";
 
-export const KEYS = ["a", "b c+%20", "d/ü&", "e", "f", "g"];
+export const KEYS = ["a", "b c+%20", "d/ü&", "d-/e", "e", "f", "g"];
 
 export interface Endpoint {
   readonly url: string;

@@ -1,6 +1,6 @@
 /**
  * A move in which each bucket is switched at a random moment, and the operator makes every mistake: runs are cut off or
- * lack the master key, a second account is imported from the same address, and the source is emptied before a last run.
+ * lack the master key, a second server is imported from the same address, and the source is emptied before a last run.
  */
 
 import assert from "node:assert/strict";
@@ -55,6 +55,7 @@ export class SwitchingMove {
   private readonly published = new Set<string>();
   private readonly actions: string[] = [];
   private bodyCount = 0;
+  private copiedCount = 0;
   private hasUser = false;
   private cask!: Server;
   private relay!: Relay;
@@ -84,6 +85,7 @@ export class SwitchingMove {
         }
         await this.playRound(round);
       }
+      assert(this.copiedCount > 0, "no run has copied anything");
       await this.emptySource();
       await this.importAndJudge({ deletes: true });
     } catch (error) {
@@ -114,7 +116,7 @@ export class SwitchingMove {
         await source.s3.putBucketVersioning({ Bucket, VersioningConfiguration: { Status: "Enabled" } });
     }
     await stranger.s3.createBucket({ Bucket: "plain" });
-    await stranger.s3.putObject({ Bucket: "plain", Key: "a", Body: "of the stranger" });
+    await stranger.s3.putObject({ Bucket: "plain", Key: "stranger", Body: "of the stranger" });
     if (!source.minio) return;
     await source.s3.putObject({ Bucket: "suspended", Key: "a", Body: "before the suspension" });
     await source.s3.putBucketVersioning({ Bucket: "suspended", VersioningConfiguration: { Status: "Suspended" } });
@@ -221,7 +223,8 @@ export class SwitchingMove {
       if (++requestCount === cutAfter) child.kill("SIGKILL");
       return response;
     };
-    const { exitCode, output } = await ended;
+    const { exitCode, output, totals } = await ended;
+    this.copiedCount += totals.copied ?? 0;
     this.relay.passAll();
     this.actions.push(`import ${flags}: exit code ${exitCode}\n${output.replaceAll(/^Note.*\n/gm, "")}`);
     await this.cask.wake("lifecycle");
