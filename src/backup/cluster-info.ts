@@ -13,6 +13,8 @@ export interface ClusterInfo {
   /** Changes with each snapshot of the cluster. It is undefined while a backup runs, and for nodes up to 0.9. */
   readonly backupsEnded: string | undefined;
   readonly encryptedBackup: EncryptedBackup | undefined;
+  /** See `ClusterState`. Undefined if the node is older than 0.10. */
+  readonly firstRestoredState: string | null | undefined;
 }
 
 export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterInfo> {
@@ -22,6 +24,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     backups_ended: backupsEnded,
     encrypted_target: encryptedTarget,
     has_seen_key: hasSeenKey = false,
+    first_restored_state: firstRestoredState,
   } = await cask.requests
     .json<Partial<ClusterState>>(pathTo("backup-state"))
     .catch((error: unknown): Partial<ClusterState> => {
@@ -36,7 +39,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     timer: (ms, then) => own.timer(ms, then),
   };
   const encryptedBackup = encryptedTarget === undefined ? undefined : { target: encryptedTarget, hasSeenKey };
-  return { clock, volumes, backupsEnded, encryptedBackup };
+  return { clock, volumes, backupsEnded, encryptedBackup, firstRestoredState };
 }
 
 /**

@@ -26,9 +26,10 @@ import { timeIn } from "./times.ts";
 const CLEAN_UP_MS = 10_000;
 
 const NOT_FOR_EXPORTS = [
-  ["replace", "never replaces a file"],
-  ["keys", "writes no access keys"],
-  ["expired", "always writes expired objects too"],
+  ["replace", "--replace", "never replaces a file"],
+  ["keys", "--keys", "writes no access keys"],
+  ["rollbackAccess", "--rollback-access", "changes no access"],
+  ["expired", "--expired", "always writes expired objects too"],
 ] as const;
 
 interface Options {
@@ -163,6 +164,7 @@ export interface RestoreCommandOptions extends Options {
   readonly replace?: boolean;
   readonly expired?: boolean;
   readonly keys?: boolean;
+  readonly rollbackAccess?: boolean;
   readonly exact?: boolean;
   readonly dryRun?: boolean;
 }
@@ -215,8 +217,8 @@ export async function runExport(
   options: RestoreCommandOptions & { readonly to: string },
 ): Promise<void> {
   const { to } = options;
-  for (const [name, why] of NOT_FOR_EXPORTS)
-    if (options[name]) throw new CaskError("BAD_REQUEST", `--${name} is not for --to, which ${why}`);
+  for (const [name, flag, why] of NOT_FOR_EXPORTS)
+    if (options[name]) throw new CaskError("BAD_REQUEST", `${flag} is not for --to, which ${why}`);
   if (/^$|^\w+:\/\//.test(to)) throw new CaskError("BAD_REQUEST", `--to ${to}: expected a folder`);
   // It loads SQLite, about which Node.js 22 prints a warning.
   const { exportSnapshot } = await import("../backup/exporting/export.ts");

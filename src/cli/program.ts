@@ -334,9 +334,13 @@ function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Env
     .option("--expired", "also restore objects that would expire at once, as new objects")
     .option(
       "--keys",
-      "also restore missing access keys and policies, even those that were removed on purpose; only list those that differ or are new",
+      "also restore missing access keys and policies, in their own cluster even removed ones; only list those that differ or are new",
     )
     .option("--replace", "replace newer objects and settings in the cluster")
+    .option(
+      "--rollback-access",
+      "make access keys, policies, bucket access and ACLs exactly those of the state; removes newer keys and policies",
+    )
     .option("--to <folder>", "write the objects as ordinary files, without a server (CASK_ENCRYPTION_KEYS)")
     .action(async (from, place, given) => {
       const { runExport, runRestore } = await backupCommands();

@@ -229,6 +229,11 @@ export class IamRecords {
     });
   }
 
+  /** Unlike a removal, this keeps the policy's generation, so its attachments stay valid for the built-in one. */
+  removeOverride(name: string): Promise<void> {
+    return this.records.delete(POLICIES, name);
+  }
+
   private texts(kind: typeof SECRETS, below = ""): Map<string, string | null> {
     const records = this.records.list(kind, below);
     return new Map(records.map(([key, record]) => [key, record.state === "present" ? record.value.value : null]));

@@ -301,8 +301,8 @@ export class StoredKeys {
     return made;
   }
 
-  /** Like `add`, for a key from a backup. */
-  async restore(row: SealedKey): Promise<void> {
+  /** Like `add`, for a key from a backup. `replaces` removes the stored key of that name, once the saved one is decrypted. */
+  async restore(row: SealedKey, { replaces = false } = {}): Promise<void> {
     const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
     if (secret === null) {
       const otherwise = "start `cask server` with the root credentials and master keys that it had at the backup";
@@ -310,6 +310,7 @@ export class StoredKeys {
     }
     const fields = withoutSecret(await this.withPresentParent(row));
     const key = { ...fields, secret, ...(row.revokedMs && { revokedMs: row.revokedMs }) };
+    if (replaces && (await this.current()).some(({ name }) => name === row.name)) await this.remove(row.name);
     return this.store(key, { createdMs: row.createdMs, needsPermissions: false });
   }
 

@@ -102,6 +102,12 @@ export class StoredPolicies {
     });
   }
 
+  /** Like `remove`, but a policy that overrides a built-in one may stay attached. Its keys then have the built-in one. */
+  async removeOrRevert(name: string): Promise<void> {
+    if (BUILT_IN.has(name)) await this.keys.change((rows) => rows.removeOverride(name));
+    else await this.remove(name);
+  }
+
   /**
    * Attaches or detaches policies. `only` attaches them and detaches all others.
    *
@@ -145,14 +151,21 @@ export class StoredPolicies {
     }));
   }
 
-  /** Rejects with PRECONDITION_FAILED if another policy has this name. */
-  async restore({ name, sealed }: SealedPolicy): Promise<void> {
+  /** Returns the text of a policy from a backup. Throws BAD_REQUEST if no secret decrypts it. */
+  open({ name, sealed }: SealedPolicy): string {
     const text = this.keys.seals.decrypt(sealed, contextOfPolicy(name));
     if (text === null)
       throw new CaskError(
         "BAD_REQUEST",
         "the policy is encrypted with another cluster secret: set that as CASK_CLUSTER_SECRET_OLD, or start `cask server` with the root credentials and master keys that it had at the backup",
       );
+    return text;
+  }
+
+  /** Rejects with PRECONDITION_FAILED if another policy has this name. */
+  async restore(saved: SealedPolicy): Promise<void> {
+    const { name } = saved;
+    const text = this.open(saved);
     // The check and the write are one change. Otherwise the older policy would replace one that this node stores in between.
     // A policy that another node stores at the same moment can still lose, like any change that overlaps a restore.
     await this.keys.change(async (rows) => {

@@ -2,6 +2,7 @@ import type { JournalSummary } from "../blobs/upload-journal.ts";
 import type { BucketSettings } from "../buckets/settings.ts";
 import type { Key } from "../core/key.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
+import type { Acl } from "../metadata/object-version.ts";
 import type { ParsedRow } from "../metadata/store/stored-row.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
 import type { LostBlob } from "../objects/standalone/lost-blobs.ts";
@@ -44,8 +45,23 @@ export type BackupLine =
   | { readonly done: true }
   | { readonly error: string };
 
+/** What a restore needs to limit access or roll it back. Since 0.10. */
+export type AccessRequest =
+  /** Fails with PRECONDITION_FAILED unless both have the same text. */
+  | { readonly kind: "comparePolicies"; readonly policies: readonly [SealedPolicy, SealedPolicy] }
+  /** These two replace what the cluster has under the name. */
+  | { readonly kind: "putPolicy"; readonly policy: SealedPolicy }
+  | { readonly kind: "putKey"; readonly key: SealedKey }
+  | { readonly kind: "removePolicy" | "removeKey"; readonly name: string }
+  | ({ readonly kind: "setAcl"; readonly id: string; readonly acl?: Acl | undefined } & ObjectLocation)
+  /** Removes the ACL of the current version. Fails with PRECONDITION_FAILED unless that has the ETag `expected`. */
+  | ({ readonly kind: "dropAcl"; readonly expected: string } & ObjectLocation)
+  /** See `ClusterState.first_restored_state`. */
+  | { readonly kind: "noteFirstState"; readonly state: string };
+
 /** The first line of `POST /backup/`. The contents of an object follow. */
 export type RestoreLine =
+  | { readonly access: AccessRequest }
   | { readonly accessKey: SealedKey }
   | { readonly accessPolicy: SealedPolicy }
   | { readonly bucket: string; readonly settings: BucketSettings }
@@ -77,6 +93,8 @@ export interface ClusterState {
   readonly encrypted_target?: string | undefined;
   /** Only with `encrypted_target`. See `EncryptedBackup`. */
   readonly has_seen_key?: boolean | undefined;
+  /** The saved state that was restored with `--replace` while the cluster had nothing, or null. Since 0.10. */
+  readonly first_restored_state?: string | null;
   /** Only with `?position=`: whether the cluster has all changes up to that position. */
   readonly has_position?: boolean;
 }

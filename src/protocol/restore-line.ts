@@ -9,6 +9,7 @@ import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
 import { IMPORTABLE_ID } from "../metadata/foreign-ids.ts";
 import { RETENTION_MODES } from "../metadata/object-version.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../objects/restore.ts";
+import type { AccessRequest } from "./backup.ts";
 
 const { optional, nullable, array, picklist } = v;
 const number = count();
@@ -79,6 +80,18 @@ const SEALED_KEY = fields<SealedKey>({
   sealed: mapOf(text),
 });
 
+const SEALED_POLICY = fields<SealedPolicy>({ name: text, sealed: mapOf(text) });
+
+const ACCESS_REQUEST = v.variant("kind", [
+  v.strictObject({ kind: v.literal("comparePolicies"), policies: v.strictTuple([SEALED_POLICY, SEALED_POLICY]) }),
+  v.strictObject({ kind: v.literal("putPolicy"), policy: SEALED_POLICY }),
+  v.strictObject({ kind: v.literal("putKey"), key: SEALED_KEY }),
+  v.strictObject({ kind: v.picklist(["removePolicy", "removeKey"]), name: text }),
+  v.strictObject({ kind: v.literal("setAcl"), bucket: text, name: text, id, acl: ATTRIBUTES.acl }),
+  v.strictObject({ kind: v.literal("dropAcl"), bucket: text, name: text, expected: text }),
+  v.strictObject({ kind: v.literal("noteFirstState"), state: v.pipe(text, v.maxLength(1_000)) }),
+]);
+
 /** The body of `POST /backup-state/`. See `BackupReport`. */
 export type BackupState = Parsed<typeof STATE>;
 const STATE = v.strictObject({
@@ -114,7 +127,8 @@ export const fileIn = checked("file", FILE);
 export const versionIn = checked("version", VERSION);
 export const markerIn = checked("marker", fields<RestoredMarker>({ bucket: text, name: text }));
 export const sealedKeyIn = checked("accessKey", SEALED_KEY);
-export const sealedPolicyIn = checked("accessPolicy", fields<SealedPolicy>({ name: text, sealed: mapOf(text) }));
+export const sealedPolicyIn = checked("accessPolicy", SEALED_POLICY);
+export const accessRequestIn = checked<AccessRequest>("access", ACCESS_REQUEST);
 export const stateIn = checked("backup", STATE);
 export const positionIn = parserOf(
   v.pipe(text, v.parseJson(), mapOf(number)),

@@ -242,8 +242,8 @@ test.each([
   const current = await CurrentSettings.read(streamOf(line(2_000, null), line(5_000, null), line(0, 99_000)));
   const settings = { ...DEFAULTS, ...rule };
   const onNote = jest.fn();
-  expect(
-    current.choose({ kind: "bucket", bucket: "docs", settings }, { replace: false, nowMs: 10_000, onNote }),
-  ).toEqual(isRestored ? settings : DEFAULTS);
+  expect(current.choose("docs", settings, { replace: false, nowMs: 10_000, onNote })).toEqual(
+    isRestored ? settings : DEFAULTS,
+  );
   expect(onNote).toHaveBeenCalledTimes(isRestored ? 0 : 1);
 });

@@ -1,7 +1,9 @@
+import { hash } from "node:crypto";
 import { requestMetadata } from "../../src/backup/cluster-lists.ts";
+import { contentPath } from "../../src/backup/contents.ts";
 import type { RestoreOptions } from "../../src/backup/restore.ts";
 import { CurrentSettings } from "../../src/backup/restoring/current-settings.ts";
-import { DEFAULTS } from "../../src/buckets/settings.ts";
+import { type BucketSettings, DEFAULTS } from "../../src/buckets/settings.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { Calendar, DAY_MS, Site } from "../support/backup/site.ts";
 
@@ -14,8 +16,10 @@ async function isPublic(): Promise<boolean> {
   return settings.get("docs").acl === "public-read";
 }
 
-async function setAcl(acl: "private" | "public-read"): Promise<void> {
-  const line = JSON.stringify({ bucket: "docs", settings: { ...DEFAULTS, acl } });
+const setAcl = (acl: "private" | "public-read") => setSettings({ acl });
+
+async function setSettings(settings: Partial<BucketSettings>): Promise<void> {
+  const line = JSON.stringify({ bucket: "docs", settings: { ...DEFAULTS, ...settings } });
   await site.cask.requests.json("/backup/", { method: "POST", body: () => new Blob([`${line}\n`]) });
 }
 
@@ -44,10 +48,10 @@ test("a restore that skips the newest snapshot for being empty keeps its bucket 
 });
 
 test.each<{ later: string[]; options: Partial<RestoreOptions> }>([
-  { later: ["docs/b"], options: {} },
+  { later: ["docs/b"], options: { rollbackAccess: true } },
   { later: [], options: { replace: true } },
 ])(
-  "a state that the operator names for an empty cluster comes back as it was, and says what becomes public: %j",
+  "a state that the operator asks for as it was comes back so, and says what becomes public: %j",
   async ({ later, options }) => {
     await loseCluster(later);
     await site.restore({ ...options, snapshot: whilePublic, onPlanned: async () => undefined });
@@ -66,12 +70,75 @@ test.each([false, true])("after the newest state, an older one opens no bucket, 
   expect(site.notes.filter((note) => note.includes("--replace"))).toEqual([]);
 });
 
-test("an older state opens no bucket on a cluster that is in use, although it has nothing of the newest state", async () => {
+test.each([{ paths: [] }, { paths: ["other/b"] }])(
+  "an older state opens no bucket on a new cluster with the objects $paths",
+  async ({ paths }) => {
+    await loseCluster(["docs/b"]);
+    for (const path of paths) await site.put(path);
+    await site.restore({ snapshot: whilePublic });
+    expect(await isPublic()).toBe(false);
+    expect(site.notes).toContainEqual(expect.stringMatching(/^docs is private, .*--rollback-access/));
+  },
+);
+
+test("a recovered cluster that has made a backup is still limited by the lost one's last state", async () => {
   await loseCluster(["docs/b"]);
-  await site.put("other/b");
-  await site.restore({ snapshot: whilePublic });
+  await site.restore({ snapshot: afterClosing });
+  await site.backUp();
+  await site.restore({ snapshot: whilePublic, replace: true });
   expect(await isPublic()).toBe(false);
-  expect(site.notes).toContain("docs gets no access that it lacked in the newest state");
+});
+
+test("objects that a lower max_bytes would evict are left out, and the setting is named", async () => {
+  const calendar = new Calendar();
+  site = await new Site(new MemoryTarget(), calendar).renew();
+  for (const name of "abcd") await site.put(`docs/${name}`, "0123456789");
+  const beforeLimit = (await site.backUp()).snapshot;
+  calendar.nowMs += DAY_MS;
+  for (const name of "abc") await site.delete(`docs/${name}`);
+  await setSettings({ maxBytes: 25 });
+  const afterLimit = (await site.backUp()).snapshot;
+  await site.renew();
+
+  await site.restore({ snapshot: afterLimit });
+  expect(site.notes).toContainEqual(expect.stringContaining("docs gets its saved max_bytes 25"));
+  expect(await site.restore({ snapshot: beforeLimit })).toMatchObject({ restored: 1, unchanged: 1, problems: 2 });
+  expect(site.notes).toContainEqual(expect.stringContaining("raise or remove max_bytes"));
+  await setSettings({ maxBytes: null });
+  expect(await site.restore({ snapshot: beforeLimit })).toMatchObject({ restored: 2, problems: 0 });
+});
+
+test("says which version readers get if the latest one is damaged in the backup", async () => {
+  const target = new MemoryTarget();
+  const calendar = new Calendar();
+  site = await new Site(target, calendar).renew();
+  await setSettings({ versioning: "Enabled" });
+  await site.put("docs/a", "older");
+  const olderTime = new Date(calendar.nowMs).toISOString();
+  calendar.nowMs += DAY_MS;
+  await site.put("docs/a", "latest");
+  await site.backUp();
+  target.files.delete(contentPath(hash("sha1", "latest")));
+  await site.renew();
+
+  for (const restored of [1, 0]) {
+    site.notes.length = 0;
+    expect(await site.restore()).toMatchObject({ restored, problems: 1 });
+    expect(site.notes).toContainEqual(expect.stringContaining(`readers get the older version of ${olderTime}`));
+  }
+  expect(await site.files()).toEqual({ "docs/a": "older" });
+});
+
+test("an expired object that has come back as a new one is not replaced by a repetition", async () => {
+  const calendar = new Calendar();
+  site = await new Site(new MemoryTarget(), calendar).renew();
+  await setSettings({ ttlSeconds: 3_600 });
+  await site.put("docs/a");
+  await site.backUp();
+  calendar.nowMs += DAY_MS;
+  expect(await site.restore({ expired: true, replace: true })).toMatchObject({ restored: 1 });
+  calendar.nowMs += 1_000;
+  expect(await site.restore({ expired: true, replace: true })).toMatchObject({ restored: 0, unchanged: 1 });
 });
 
 test("a state is limited by the cluster that was restored from it and then lost too", async () => {

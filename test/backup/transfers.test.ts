@@ -274,7 +274,7 @@ describe("a restore", () => {
     expect(await into({ createdMs: 2, policy: policy("a") })).toEqual({ lines: saved, notes: [] });
     expect(await into({ createdMs: 2, policy: policy("c") })).toEqual({
       lines: bucket({ ...former, policy: policy("a", "b", "c") }),
-      notes: [expect.stringMatching(/^docs gets the stricter/)],
+      notes: [expect.stringMatching(/^docs gets stricter access settings/)],
     });
     for (const changed of [{ createdMs: 1 }, { createdMs: 2, ttlSeconds: 9, policy: former.policy }])
       expect(await into(changed)).toMatchObject({ lines: [] });
@@ -293,10 +293,11 @@ describe("a restore", () => {
       lines: [],
       notes: [expect.stringMatching(/^docs keeps its settings/)],
     });
-    expect(await restored({ saved, names }, { replace: true })).toEqual({ lines: saved, notes: [] });
+    const notes = [expect.stringMatching(/^docs gets its saved max_bytes 4/)];
+    expect(await restored({ saved, names }, { replace: true })).toEqual({ lines: saved, notes });
     expect(await restored({ saved, names: bucket({ quotaBytes: 9 }, { hasSettings: false }) })).toEqual({
       lines: bucket({ maxBytes: 4, quotaBytes: 9 }),
-      notes: [],
+      notes,
     });
     expect(await restored({ saved: [...bucket({ ttlSeconds: 1 }), savedFile("a")] })).toMatchObject({ expired: 1 });
   });

@@ -210,7 +210,7 @@ test("does not publish the files of a bucket that was created again", async () =
   await to.create();
   await to.put("private", "text");
   await to.restore();
-  expect(to.notes).toContainEqual(expect.stringContaining("docs gets the stricter"));
+  expect(to.notes).toContainEqual(expect.stringContaining("docs is private, although it is public in the snapshot"));
   await expect(to.s3.send(new S3.GetBucketPolicyCommand({ Bucket }))).rejects.toHaveProperty(
     "name",
     "NoSuchBucketPolicy",

@@ -5,6 +5,13 @@ test("the continuous backup equals a fresh snapshot and keeps its promise throug
   const { problem, events } = await runBackup(1);
   expect(problem).toBeNull();
   expect([...events.keys()]).toEqual(
-    expect.arrayContaining(["overlapping rounds", "snapshot by a runner", "drives replaced", "total loss"]),
+    expect.arrayContaining([
+      "overlapping rounds",
+      "snapshot by a runner",
+      "drives replaced",
+      "total loss",
+      "restore interrupted",
+      "access rolled back",
+    ]),
   );
 }, 300_000);

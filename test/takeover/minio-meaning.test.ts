@@ -40,9 +40,9 @@ test("a Deny from MinIO never stands in for one that binds everybody", () => {
     [DEFAULTS, ofMinio],
   ] as const;
   expect(pairs.map(([own, other]) => isMarked(strictest("docs", own, other).policy))).toEqual([false, false, true]);
-  const guard = new AccessGuard(jest.fn());
+  const guard = new AccessGuard();
   guard.add("docs", ofCask, ofMinio);
-  expect(() => guard.protect({ bucket: "docs", name: "private/a" } as RestoredObject)).toThrow(
+  expect(() => guard.assertKeepsDenials({ bucket: "docs", name: "private/a" } as RestoredObject)).toThrow(
     "only the saved bucket policy",
   );
 });

@@ -12,6 +12,7 @@ import { restoreMarker, restoreObject, restoreVersion } from "../../objects/rest
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { BackupLine, ClusterState } from "../../protocol/backup.ts";
 import {
+  accessRequestIn,
   fileIn,
   markerIn,
   positionIn,
@@ -30,6 +31,7 @@ import type { BlobContext, OperatorContext } from "../../serving/context.ts";
 import { getBlob, putBlob } from "../blobs/blobs.ts";
 import { listingLines } from "./backup-lines.ts";
 import { operation } from "./operation.ts";
+import { type Requester, restoreAccess } from "./restore-access.ts";
 
 const WRITE_MIN_CHARS = 32_768;
 
@@ -74,6 +76,7 @@ export async function clusterState(
     backups_ended: Number.isFinite(objects.backups.heldSinceMs()) ? undefined : objects.backups.last()?.ended,
     encrypted_target: encrypted?.target,
     has_seen_key: encrypted?.hasSeenKey,
+    first_restored_state: objects.backups.firstRestoredState(),
     time_ms: objects.backups.wallMs(),
     volumes: [...new Set(volumes)].filter((volume) => volume !== ""),
   };
@@ -136,7 +139,7 @@ function sizeIn({ query }: Request, name: string): number {
 async function restore(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const body = new LineAndBytes(receivedChunks(req, context));
   try {
-    await restoreLine(context, body, closeSignal(res));
+    await restoreLine(context, body, closeSignal(res), context.access.keyFor(req));
     sendJson(res, 200, { restored: true });
   } finally {
     await body.close();
@@ -147,10 +150,17 @@ async function restore(context: OperatorContext, req: Request, res: Response): P
  * Restores the settings of a bucket, an access key, a policy, a delete marker, or an object whose contents follow the
  * first line.
  */
-export async function restoreLine(context: OperatorContext, body: LineAndBytes, signal: AbortSignal): Promise<void> {
+export async function restoreLine(
+  context: OperatorContext,
+  body: LineAndBytes,
+  signal: AbortSignal,
+  requester: Requester = null,
+): Promise<void> {
   const { objects, multipart } = context;
   const given = parseJsonObject(await body.line());
-  if (given["settings"] !== undefined) {
+  if (given["access"] !== undefined) {
+    await restoreAccess(context, accessRequestIn(given["access"]), requester);
+  } else if (given["settings"] !== undefined) {
     await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
   } else if (given["isFromMinio"] === true) {
     await objects.bucketRequests.setMinioOrigin();

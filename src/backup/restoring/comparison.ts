@@ -15,13 +15,20 @@ export function hasSameBytes(saved: SavedObject, { sizeBytes, details }: ListedO
   return sizeOf(saved) === sizeBytes && sha1 === details.sha1 && (!isMultipart(saved.file) || etag === details.etag);
 }
 
+/** Whether both stem from one upload. Their attributes may differ. */
+export function hasSameContent(saved: SavedObject, current: ListedObject): boolean {
+  const { file } = saved;
+  const { details } = current;
+  const hasData = isReencrypted(saved, current) || (hasSameBytes(saved, current) && file.etag === details.etag);
+  return hasData && file.modifiedMs === details.modifiedMs;
+}
+
 export function isSame(saved: SavedObject, current: ListedObject): boolean {
   const { file } = saved;
   const { details, expiresMs } = current;
-  const attributesOf = ({ type, modifiedMs, headers, metadata, acl, tags }: typeof file | typeof details) =>
-    JSON.stringify([type, modifiedMs, headers, metadata, acl, tags]);
-  const hasContent = isReencrypted(saved, current) || (hasSameBytes(saved, current) && file.etag === details.etag);
-  return hasContent && file.expiresMs === expiresMs && attributesOf(file) === attributesOf(details);
+  const attributesOf = ({ type, headers, metadata, acl, tags }: typeof file | typeof details) =>
+    JSON.stringify([type, headers, metadata, acl, tags]);
+  return hasSameContent(saved, current) && file.expiresMs === expiresMs && attributesOf(file) === attributesOf(details);
 }
 
 /** The creation time stands for the secret in this comparison, because a restore preserves both. */
@@ -29,7 +36,10 @@ export function isSameKey(saved: SealedKey, other: SealedKey | undefined): boole
   const compared = (key: SealedKey) => ({
     right: key.right,
     buckets: key.buckets,
+    grants: key.grants,
     createdMs: key.createdMs,
+    endsMs: key.endsMs,
+    parent: key.account?.parent,
     policies: key.policies,
     isDisabled: key.isDisabled,
     accountPolicy: key.account?.policy,

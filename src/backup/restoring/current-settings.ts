@@ -2,14 +2,12 @@ import { isDeepStrictEqual } from "node:util";
 import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
 import { accessSettingsOf, hasRestrictions, haveSameAccess, strictest } from "../../buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
-import type { SealedKey } from "../../iam/iam-records.ts";
+import type { SealedKey, SealedPolicy } from "../../iam/iam-records.ts";
 import { withMeaningOf } from "../../iam/policy/minio.ts";
 import { statementsIn } from "../../iam/policy/statement-json.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
-import { type SavedBucket, type SavedObject, sizeOf } from "../lines.ts";
+import { type SavedObject, sizeOf } from "../lines.ts";
 import type { Listed } from "../listing.ts";
-
-const STRICTER = "gets the stricter of its present and its saved access settings";
 
 interface BucketState {
   settings: BucketSettings;
@@ -32,7 +30,7 @@ export interface SettingsRestoreOptions {
 export class CurrentSettings {
   /** Stored access keys, by their names. */
   readonly keys = new Map<string, SealedKey>();
-  readonly policies = new Set<string>();
+  readonly policies = new Map<string, SealedPolicy>();
   /** See `MinioOrigin`. */
   isFromMinio = false;
   private readonly buckets = new Map<string, BucketState>();
@@ -45,7 +43,7 @@ export class CurrentSettings {
 
   private add(line: Listed): void {
     if (line.kind === "accessKey") this.keys.set(line.accessKey.name, line.accessKey);
-    if (line.kind === "policy") this.policies.add(line.accessPolicy.name);
+    if (line.kind === "policy") this.policies.set(line.accessPolicy.name, line.accessPolicy);
     if (line.kind === "bucket") {
       const settings = { ...DEFAULTS, ...line.settings };
       this.isFromMinio ||= line.isFromMinio === true;
@@ -65,37 +63,53 @@ export class CurrentSettings {
    * Returns the settings that the bucket must get, or null. They never delete objects of the cluster at once. Throws
    * BAD_REQUEST if the two bucket policies can't be combined.
    */
-  choose(saved: SavedBucket, options: SettingsRestoreOptions): BucketSettings | null {
+  choose(name: string, saved: BucketSettings, options: SettingsRestoreOptions): BucketSettings | null {
     const { replace, isPartial, onNote } = options;
-    const bucket = this.of(saved.bucket);
+    const bucket = this.of(name);
     const now = bucket.settings;
-    const next = withHistoryOf(now, { ...DEFAULTS, ...saved.settings });
+    const next = withHistoryOf(now, saved);
     if (!replace) next.quotaBytes = now.quotaBytes ?? next.quotaBytes;
-    if (isDeepStrictEqual(now, next)) return null;
-    if (replace && !isPartial) return this.withoutDeletions(saved.bucket, next, options);
+    if (areEqual(now, next)) return null;
+    if (replace && !isPartial) {
+      const safe = this.withoutDeletions(name, next, options);
+      return areEqual(now, safe) ? null : safe;
+    }
 
     const isRecreated = !bucket.hasSettings || now.createdMs !== next.createdMs;
-    const awaitsSettings = isRecreated || (isBare(now) && hasOnlyRestrictionsOf(saved.bucket, now, next));
+    const awaitsSettings = isRecreated || (isBare(now) && hasOnlyRestrictionsOf(name, now, next));
     if (!isPartial && awaitsSettings && areCompatible(now, next)) {
       // The objects of a new bucket must not become public because a former bucket of that name was.
       const own = bucket.hasVersions ? now : withGrantsOf(next, now);
-      const access = strictest(saved.bucket, next, own);
-      if (!haveSameAccess(access, next)) onNote(`${saved.bucket} ${STRICTER}; --replace restores the saved ones`);
       const chosen = { ...next, ...explicitSettingsOf(now) };
-      if (!isDeepStrictEqual(chosen, next)) {
-        onNote(
-          `${saved.bucket} keeps its settings, and gets only the saved ones that it lacks; --replace replaces them`,
-        );
-      }
-      return this.withoutDeletions(saved.bucket, { ...chosen, ...access }, options);
+      if (!areEqual(chosen, next))
+        onNote(`${name} keeps its settings, and gets only the saved ones that it lacks; --replace replaces them`);
+      return this.withoutDeletions(name, { ...chosen, ...strictest(name, next, own) }, options);
     }
-    if (!isPartial)
-      onNote(`${saved.bucket} keeps its settings, which differ from those in the backup; --replace replaces them`);
+    // The caller says how the access settings differ.
+    if (!isPartial && !areEqual(now, { ...next, ...accessSettingsOf(now) }))
+      onNote(`${name} keeps its settings, which differ from those in the backup; --replace replaces them`);
     // The original bucket may have been opened on purpose since the backup. A recreated one never had the restrictions.
-    const access = isRecreated ? strictest(saved.bucket, now, next) : now;
-    if (haveSameAccess(access, now)) return null;
-    onNote(`${saved.bucket} ${STRICTER}`);
-    return { ...now, ...access };
+    const access = isRecreated ? strictest(name, now, next) : now;
+    return haveSameAccess(access, now) ? null : { ...now, ...access };
+  }
+
+  /** Whether the cluster has this very bucket, and not just one of its name, with these access settings. */
+  hasAccessOf(name: string, saved: BucketSettings): boolean {
+    const { hasSettings, settings } = this.of(name);
+    return hasSettings && settings.createdMs === saved.createdMs && haveSameAccess(settings, saved);
+  }
+
+  /** Counts more bytes for a bucket, unless they would exceed its `max_bytes`. Returns whether it did. */
+  reserve(name: string, addedBytes: number): boolean {
+    const bucket = this.of(name);
+    if (addedBytes > 0 && bucket.bytes + addedBytes > (bucket.settings.maxBytes ?? Number.POSITIVE_INFINITY))
+      return false;
+    bucket.bytes += addedBytes;
+    return true;
+  }
+
+  bucketNames(): string[] {
+    return [...this.buckets.keys()];
   }
 
   /** Notes that the cluster has stored what `choose` returned. */
@@ -170,6 +184,11 @@ export class CurrentSettings {
     this.buckets.set(name, bucket);
     return bucket;
   }
+}
+
+/** A setting that is undefined counts as missing, as it does once it is stored. */
+function areEqual(a: BucketSettings, b: BucketSettings): boolean {
+  return isDeepStrictEqual(JSON.parse(JSON.stringify(a)), JSON.parse(JSON.stringify(b)));
 }
 
 /**

@@ -1,7 +1,9 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Cask } from "../../client/cask-on-node.ts";
-import { CaskError } from "../../core/errors.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
 import { hexOf, type Key } from "../../core/key.ts";
-import type { RestoreLine } from "../../protocol/backup.ts";
+import type { SealedPolicy } from "../../iam/iam-records.ts";
+import type { AccessRequest, RestoreLine } from "../../protocol/backup.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { BlobRoute } from "../blob-route.ts";
 import { readContent } from "../contents.ts";
@@ -35,6 +37,23 @@ export class Sender {
     }
     const isStored = await this.request("POST", pathTo("backup"), body);
     if (!isStored) throw new CaskError("NOT_BUILT", "a node has no /backup/: upgrade all nodes");
+  }
+
+  /** A node before 0.10 refuses this with BAD_REQUEST. */
+  sendAccess(access: AccessRequest): Promise<void> {
+    return this.sendLine({ access });
+  }
+
+  /** Only a node can decrypt the policies. It stores nothing, and rejects with BAD_REQUEST if it can't tell. */
+  async haveSameText(a: SealedPolicy, b: SealedPolicy): Promise<boolean> {
+    if (isDeepStrictEqual(a, b)) return true;
+    try {
+      await this.sendAccess({ kind: "comparePolicies", policies: [a, b] });
+      return true;
+    } catch (error) {
+      if (hasCode(error, "PRECONDITION_FAILED")) return false;
+      throw error;
+    }
   }
 
   /**

@@ -15,8 +15,7 @@ import {
   type VersionState,
 } from "../lines.ts";
 import { isListedVersion, type Listed, type ListedObject } from "../listing.ts";
-
-export type Outcome = "restored" | "unchanged" | "newer" | "expired" | "deleted" | "problems";
+import type { Outcome } from "./restore-run.ts";
 
 type HistoryLine = SavedVersion & { readonly version: VersionState };
 
@@ -75,30 +74,23 @@ export async function* listedHistories(lines: AsyncIterable<Listed>): AsyncGener
 
 /** The versions that an object has in the cluster before the restore. */
 export class PresentVersions {
-  private readonly ids: ReadonlyMap<string, string>;
-  private readonly privateStems: ReadonlySet<string>;
+  private readonly byStem: ReadonlyMap<string, ListedObject>;
   private readonly latest: ListedObject | undefined;
   private readonly hasNull: boolean;
 
   constructor(versions: readonly ListedObject[] = []) {
-    this.ids = new Map(versions.map(({ id }) => [stemOf(id), id]));
-    this.privateStems = new Set(versions.flatMap(({ id, details }) => (details.acl === "private" ? stemOf(id) : [])));
+    this.byStem = new Map(versions.map((version) => [stemOf(version.id), version]));
     this.latest = versions[0];
     this.hasNull = versions.some(({ details }) => !details.isVersioned);
   }
 
-  /** Returns the id that a saved version has in the cluster, if it is there. */
-  idOf({ id }: Pick<SavedNoncurrent, "id">): string | undefined {
-    return this.ids.get(stemOf(id));
-  }
-
-  /** Whether the cluster has a saved version with the ACL `private`. */
-  isPrivate({ id }: Pick<SavedObject, "id">): boolean {
-    return id !== undefined && this.privateStems.has(stemOf(id));
+  /** Returns a saved version as the cluster has it. Its id may end differently there. */
+  find({ id }: Pick<SavedNoncurrent, "id">): ListedObject | undefined {
+    return this.byStem.get(stemOf(id));
   }
 
   isLatest(saved: Pick<SavedNoncurrent, "id">): boolean {
-    return this.latest !== undefined && this.latest.id === this.idOf(saved);
+    return this.latest !== undefined && this.latest.id === this.find(saved)?.id;
   }
 
   /** Whether the cluster's null version excludes the saved one. An object can have only one. */
@@ -126,6 +118,8 @@ export interface VersionsRestore {
   readonly isLost: (id: string) => boolean;
   /** Called with the missing bucket setting if versions or locks must be left out. */
   readonly onUnfit: (setting: string) => void;
+  /** Called with what readers get, if an older version is current because the latest one could not be restored. */
+  readonly onOlderCurrent: (description: string) => void;
   /**
    * Decides as in an unversioned bucket whether the saved object must become current, and if so adds it as a new
    * version. `isPlaced` says that this restore has just made it the latest version, so the write expects its ETag.
@@ -143,7 +137,8 @@ export interface VersionsRestore {
  * Whichever version is the latest one here is what readers get, and that makes three things hazardous:
  *
  * - An older version that arrives alone is current, although it was overwritten or deleted. So the latest one is sent first, and a
- *   restore that ends early has left out only history.
+ *   restore that ends early has left out only history. If the latest one is damaged, the history is restored nevertheless, and the
+ *   operator is told which version readers get.
  * - A saved delete marker that lands on top would hide an object that clients can read. Unless `mayHide` allows that, it is left out.
  * - A lifecycle rule may remove a restored delete marker before the versions below it arrive. See `cover`.
  */
@@ -171,7 +166,7 @@ export async function restoreVersions({ lines }: SavedHistory, restoring: Versio
     const line = lineOf(saved);
     const isMarker = saved.kind === "deleteMarker";
     const hidesObject = isMarker && !mayHide && !hasRestoredLater && present.areBelow(saved);
-    const id = present.idOf(saved);
+    const id = present.find(saved)?.id;
     // The cluster lists this version, but no longer has its bytes. Being listed must not pass for being restored.
     if (id !== undefined && restoring.isLost(id)) {
       outcomes.push(
@@ -186,7 +181,22 @@ export async function restoreVersions({ lines }: SavedHistory, restoring: Versio
     if (saved === latest && isMarker && settings.lifecycle && outcomes[0] !== "newer") cover = line.version;
     hasRestoredLater ||= outcomes.at(-1) === "restored";
   }
+  const older = outcomes[0] === "problems" ? currentInstead(lines, outcomes, present) : undefined;
+  if (older) restoring.onOlderCurrent(describeCurrent(older));
   return finishLatest(lines, { outcomes, isRepaired }, restoring);
+}
+
+/** Returns the saved version that is the latest one in the cluster, unless that is the latest saved one or a newer one. */
+function currentInstead(lines: SavedHistory["lines"], outcomes: readonly Outcome[], present: PresentVersions) {
+  const isOnTop = (saved: HistoryLine, index: number) =>
+    outcomes[index] === "restored" ? present.areBelow(saved) : present.isLatest(saved);
+  const top = lines.find(isOnTop);
+  return top === lines[0] ? undefined : top;
+}
+
+function describeCurrent(saved: HistoryLine): string {
+  if (saved.kind === "deleteMarker") return `an older delete marker (version ${saved.id}) hides the object`;
+  return `readers get the older version of ${new Date(saved.file.modifiedMs).toISOString()} (version ${saved.id})`;
 }
 
 interface RestoredHistory {

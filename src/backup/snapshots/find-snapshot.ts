@@ -9,9 +9,9 @@ import { isVersion, type Saved } from "../lines.ts";
 import { readSnapshot, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { type CatalogEntry, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
-import { type Candidate, changesUntilOf, lastAdditionTo, laterThan, nextToTry } from "./choice.ts";
+import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
 import { Totals } from "./comparison.ts";
-import { describeRollbacks, sinceAccepted } from "./losses.ts";
+import { describeRollbacks, lastSecondWriterReport, SECOND_WRITER, sinceAccepted } from "./losses.ts";
 import { Offers } from "./offers.ts";
 import { findOwnCluster, type RunningCluster } from "./own-cluster.ts";
 
@@ -38,8 +38,10 @@ export interface FoundSnapshot<T> {
   readonly lines: T;
   /** Lets `readState` read the lines again. */
   readonly state: SavedState;
-  /** Only if the state is from another cluster, and may be outdated: the name of the newest snapshot of that cluster or of its successors. */
-  readonly newestOfOther?: string | undefined;
+  /** All snapshots of the target, as they were when the state was chosen. */
+  readonly catalog: readonly CatalogEntry[];
+  /** Only with `into`. See `findOwnCluster`. */
+  readonly ownCluster: string | undefined;
 }
 
 /**
@@ -69,13 +71,8 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
         query.onNote("skipped later snapshots without objects; --snapshot names one");
       }
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
-      const { cluster } = entry;
-      const isOfOther = query.into !== undefined && cluster !== ownCluster;
-      const newest = isOfOther ? await lastOfLineage(target, catalog, { cluster, ownCluster }) : undefined;
-      const isNewestState = entry.name === newest && query.wanted === "" && query.atMs === undefined;
-      const newestOfOther = isNewestState ? undefined : newest;
       const changesUntil = changesUntilOf({ ...entry, changes: chain });
-      return { name: entry.name, changesUntil, lines, state, newestOfOther };
+      return { name: entry.name, changesUntil, lines, state, catalog, ownCluster };
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
       const damaged = candidates.find(({ name }) => error instanceof DamagedFile && error.path === snapshotPath(name));
@@ -88,32 +85,6 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
   const what = Number.isFinite(query.atMs) ? "no snapshot from before that time" : "no such snapshot";
   if (names.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
   throw new CaskError("NOT_FOUND", `${target.name} has ${what}. The latest: ${names.join(", ")}`);
-}
-
-/**
- * Returns the name of the last snapshot of a cluster, or of the clusters that were restored from it and took its place. A
- * copy does not count if the original went on saving, or if it may be a test copy (`diverged`). Neither does the cluster
- * that is being restored.
- */
-async function lastOfLineage(
-  target: Target,
-  catalog: readonly CatalogEntry[],
-  { cluster, ownCluster }: { readonly cluster: string; readonly ownCluster: string | undefined },
-): Promise<string | undefined> {
-  let last = snapshotsOf(cluster, catalog).at(-1);
-  const visited = new Set([ownCluster]);
-  while (last && !visited.has(last.cluster)) {
-    const { name } = last;
-    visited.add(last.cluster);
-    const successor = catalog.findLast((entry) => entry.origin === name && !visited.has(entry.cluster));
-    if (!successor) break;
-    const [original] = await candidatesFor(target, catalog, { wanted: name, atMs: Number.POSITIVE_INFINITY });
-    if (original && (lastAdditionTo(original) ?? "") > (successor.originChanges ?? "")) break;
-    const lastOfSuccessor = snapshotsOf(successor.cluster, catalog).at(-1);
-    if (!lastOfSuccessor || lastOfSuccessor.diverged) break;
-    last = lastOfSuccessor;
-  }
-  return last?.name;
 }
 
 /**
@@ -180,7 +151,7 @@ async function addsVersions(target: Target, files: readonly ChangeFile[]): Promi
  * Returns the change files that lead to the newest state. While `cask backup` makes a snapshot, the server goes on adding
  * change files to the previous one. Until it has noticed the new snapshot, those files are ahead of it.
  */
-function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readonly ChangeFile[] {
+export function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readonly ChangeFile[] {
   if (chosen.changes.some(isComplete)) return chosen.changes;
   const earlier = candidates.slice(0, candidates.indexOf(chosen));
   const followed = earlier.findLast(({ cluster, changes }) => cluster === chosen.cluster && changes.some(isComplete));
@@ -232,7 +203,7 @@ function noteCaveats(
 ): void {
   const areVolumesKnown = Boolean(chosen.volumes?.length && into?.volumes.length);
   if (areVolumesKnown && chosen.cluster !== ownCluster) {
-    onNote(`${chosen.name} is from another cluster, or from before this one lost all its disks`);
+    onNote(`${chosen.name} is from another cluster, or from before this one lost all its disks or its metadata`);
   }
   if (chosen.partial) {
     onNote(
@@ -242,6 +213,7 @@ function noteCaveats(
   if (chosen.name === wanted) return;
   const own = snapshotsOf(chosen.cluster, catalog).filter(({ number }) => number <= chosen.number);
   for (const text of describeRollbacks(own)) onNote(text);
+  if (lastSecondWriterReport(own)) onNote(`WARNING: ${SECOND_WRITER}. Check which of the two has saved this state`);
   const fullest = sinceAccepted(own).reduce(fuller, chosen);
   if (fullest !== chosen) {
     onNote(`an earlier snapshot has more objects or blobs; to restore them, add --snapshot ${fullest.name}`);

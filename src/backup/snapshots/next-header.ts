@@ -32,7 +32,9 @@ export async function nextHeader(
   const { volumes, ownCluster, totals, isAccepted } = next;
   const found = await compareWithPredecessor(target, catalog, ownCluster, next);
   const inherited = found?.isSameCluster ? found.previous.cluster : undefined;
-  const cluster = ownCluster ?? inherited ?? volumes.toSorted()[0] ?? snapshotName(next.timeMs);
+  // After the loss of its metadata, a cluster still has the volume after which its former snapshots are named.
+  const unusedVolume = volumes.toSorted().find((volume) => catalog.every((entry) => entry.cluster !== volume));
+  const cluster = ownCluster ?? inherited ?? unusedVolume ?? snapshotName(next.timeMs);
   const own = snapshotsOf(cluster, catalog);
   const lastOwn = own.at(-1);
   const hasShrunk = found !== null && showsLoss(found, cluster, lastOwn);

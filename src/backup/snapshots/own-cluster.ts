@@ -4,6 +4,9 @@
  * Each start of a node begins a series of changes with a random name, and a snapshot's `position` names such series. A
  * cluster remembers them for good, and passes them on to each new drive, while a restore does not carry them over. So a
  * cluster that knows one of them has made the snapshot, even if all its drives were replaced since.
+ *
+ * The drives say less. One that has survived the loss of the metadata belongs to a cluster that knows none of its former
+ * objects, keys and restrictions, and that needs a restore just as a new one does.
  */
 
 import type { Cask } from "../../client/cask-on-node.ts";
@@ -27,19 +30,28 @@ export async function findOwnCluster(
   { cask, volumes }: RunningCluster,
   catalog: readonly CatalogEntry[],
 ): Promise<string | undefined> {
-  // A common volume settles it without a request, and also for snapshots before 0.6, which have no position.
-  const byVolume = catalog.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)));
-  if (byVolume) return byVolume.cluster;
   // A node of version 0.2 reports no volumes, and can't be asked.
   if (volumes.length === 0) return undefined;
-
   const newestFirst = new Set(catalog.map(({ cluster }) => cluster).toReversed());
   for (const cluster of newestFirst) {
-    for (const series of seriesToAsk(snapshotsOf(cluster, catalog))) {
-      if (await hasPosition(cask, { [series]: 1 })) return cluster;
-    }
+    if (await hasMade({ cask, volumes }, snapshotsOf(cluster, catalog))) return cluster;
   }
   return undefined;
+}
+
+async function hasMade({ cask, volumes }: RunningCluster, snapshots: readonly CatalogEntry[]): Promise<boolean> {
+  const hasCommonVolume = snapshots.some((entry) => entry.volumes?.some((volume) => volumes.includes(volume)));
+  // A store of blobs has no metadata to lose, and may not even keep it across restarts.
+  const hasOnlyBlobs = snapshots.every(({ files, old = 0 }) => files === 0 && old === 0);
+  if (hasCommonVolume && hasOnlyBlobs && snapshots.some(({ blobs = 0 }) => blobs > 0)) return true;
+
+  const allSeries = seriesToAsk(snapshots);
+  for (const series of allSeries) {
+    const isKnown = await hasPosition(cask, { [series]: 1 });
+    if (isKnown !== false) return isKnown ?? hasCommonVolume;
+  }
+  // Snapshots and nodes before 0.6 have no positions, so only their volumes are left.
+  return allSeries.size === 0 && hasCommonVolume;
 }
 
 /** The oldest snapshot counts too, because disks that were put back from a copy may lack all series of the newest. */

@@ -5,6 +5,7 @@ import { BackupSchedules, OVERDUE_FACTOR } from "../backup-schedules.ts";
 
 const LAST = collection("backups/last", { report: json<BackupReport>(v.object({ problems: v.number() })) });
 const HOLDS = collection("backups/running/", { sinceMs: json<number>(v.number()) });
+const FIRST_RESTORE = collection("backups/first-restore", { state: v.string() });
 
 /** A backup that has not reported for this time was killed. */
 export const HOLD_MS = 15 * 60_000;
@@ -91,6 +92,16 @@ export class Backups {
       endedMs: Date.parse(last.ended),
     };
     await this.metastore.records.put(LAST, "", { report });
+  }
+
+  /** See `ClusterState.first_restored_state`. */
+  firstRestoredState(): string | null {
+    const record = this.metastore.records.get(FIRST_RESTORE);
+    return record.state === "present" ? record.value.state : null;
+  }
+
+  noteFirstRestoredState(state: string): Promise<void> {
+    return this.metastore.records.put(FIRST_RESTORE, "", { state });
   }
 
   /** Suspends garbage collection of objects deleted after the first call. Must be repeated within HOLD_MS. */

@@ -21,6 +21,7 @@ jest.setTimeout(180_000);
 /**
  * The commands that messages of the backup advise. The tests below run each where it is advised, and with the options that
  * messages name: --accept-loss, --every never, --endpoint, --points, --keys, --snapshot, --at, --replace and --expired.
+ * `attack.slow.test.ts` runs --rollback-access.
  */
 const ADVISED_COMMANDS = [
   "cask backup",

@@ -14,7 +14,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a bucket that got an object before the restore keeps its own policy",
     [
       "backup/restoring/current-settings.ts",
-      "strictest(saved.bucket, next, own)",
+      "strictest(name, next, own)",
       "accessSettingsOf(bucket.hasVersions ? now : next)",
     ],
     NO_GUARD,
@@ -22,7 +22,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "prefix-keeps-block",
     "the restore of a prefix ignores the saved restrictions",
-    ["backup/restore.ts", "if (enclosing) await this.restoreSettings(enclosing, true);", ""],
+    ["backup/restoring/restore-lines.ts", "if (enclosing) await buckets.restore(enclosing, { isPartial: true });", ""],
   ],
   ["restore-guard", "a restore into a bucket that was opened up publishes objects", NO_GUARD],
   [

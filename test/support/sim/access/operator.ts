@@ -1,8 +1,9 @@
 import { Readable } from "node:stream";
-import { currentObjectsIn, type Listed } from "../../../../src/backup/listing.ts";
-import { Restore } from "../../../../src/backup/restore.ts";
+import type { Listed } from "../../../../src/backup/listing.ts";
 import { CurrentSettings } from "../../../../src/backup/restoring/current-settings.ts";
-import { ListingCursor, savedFormOf } from "../../../../src/backup/restoring/listed-objects.ts";
+import { savedFormOf } from "../../../../src/backup/restoring/listed-objects.ts";
+import { restoreLines } from "../../../../src/backup/restoring/restore-lines.ts";
+import { RestoreRun } from "../../../../src/backup/restoring/restore-run.ts";
 import { BLOCKS, type PublicAccessBlock } from "../../../../src/buckets/setting-values.ts";
 import type { BucketSettings } from "../../../../src/buckets/settings.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
@@ -147,16 +148,12 @@ export class Operator {
     const clock = site.frontOf(site.healthy).clock;
     const onProblem = (text: string) => site.note("object left out", text);
     const options = { cask: { requests: { send } }, place: `${bucket}/${prefix}`, bytesPerSecond: 1, clock, onProblem };
-    const settings = await CurrentSettings.read(Readable.from(lines));
-    const current = {
-      settings,
-      current: new ListingCursor(currentObjectsIn(Readable.from(lines))),
-      lost: { count: 0, has: () => false },
-    };
+    const cluster = await CurrentSettings.read(Readable.from(lines));
+    const sources = { cluster, metadata: lines, lost: { count: 0, has: () => false, blobs: [] } };
     const snapshot = saved.lines.map((line) =>
       line.kind === "current" ? { ...line, file: savedFormOf(line.file), id: line.file.id, contents: [["", 1]] } : line,
     );
-    await new Restore(options as never, current as never).run(Readable.from(snapshot));
+    await restoreLines(new RestoreRun(options as never, clock), snapshot as never, sources as never);
   }
 
   private linesOf(bucket: string): Promise<Listed[]> {

@@ -114,6 +114,7 @@ export class BackupProcess {
     const sent = request?.body?.();
     const body = sent && (sent instanceof Blob ? Buffer.from(await sent.text()) : await buffer(sent));
     if ("versions" in query) await this.onPoint("before listing");
+    if (body && pathname === "/backup/") await this.onPoint("before restoring");
     if (this.isKilled) throw new CaskError("FORBIDDEN", "killed");
     return this.site.ask(this.host, async (node) => {
       const more = {

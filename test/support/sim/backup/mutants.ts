@@ -225,19 +225,111 @@ export const BACKUP_MUTANTS = [
     name: "backup-revives-keys",
     what: "an older state brings back the access keys that were removed later",
     hunter: "backup",
-    edits: [{ file: "src/backup/restore.ts", from: "this.newest?.hasKey(saved.accessKey) === false", to: "false" }],
+    edits: [
+      {
+        file: "src/backup/restoring/iam-restore.ts",
+        from: "!isSameKey(saved, limit.access.keys.get(saved.name))",
+        to: "false",
+      },
+    ],
   },
   {
     name: "backup-reopens-bucket",
     what: "an older state makes a bucket public that was closed later",
     hunter: "backup",
     test: "test/backup/recovered-access",
-    edits: [{ file: "src/backup/restore.ts", from: "this.newest?.restrict(saved) ?? saved", to: "saved" }],
+    edits: [{ file: "src/backup/restoring/bucket-restore.ts", from: "limit.restrict(bucket, saved)", to: "saved" }],
   },
   {
     name: "backup-knows-only-volumes",
     what: "a cluster with new drives is taken for another one",
     hunter: "backup",
     edits: [{ file: "src/backup/snapshots/own-cluster.ts", from: "volumes.length === 0", to: "true" }],
+  },
+  {
+    name: "restore-trusts-volume",
+    what: "a surviving drive makes an empty cluster the one that made the backup",
+    hunter: "backup",
+    edits: [
+      {
+        file: "src/backup/snapshots/own-cluster.ts",
+        from: "hasCommonVolume && hasOnlyBlobs && snapshots.some(({ blobs = 0 }) => blobs > 0)",
+        to: "hasCommonVolume",
+      },
+    ],
+  },
+  {
+    name: "restore-ignores-damage",
+    what: "a damaged newest state limits nothing",
+    hunter: "backup",
+    edits: [
+      { file: "src/backup/restoring/choose-limit.ts", from: "return AccessLimit.unknown();", to: "return undefined;" },
+    ],
+  },
+  {
+    name: "restore-forgets-first-state",
+    what: "an interrupted restore into an empty cluster goes on with less access",
+    hunter: "backup",
+    edits: [{ file: "src/backup/restoring/choose-limit.ts", from: "info.firstRestoredState === state", to: "false" }],
+  },
+  {
+    name: "restore-revives-policy",
+    what: "a policy returns although it was narrowed later",
+    hunter: "backup",
+    edits: [
+      {
+        file: "src/backup/restoring/iam-restore.ts",
+        from: "(await this.run.sender.haveSameText(saved, other))",
+        to: "true",
+      },
+    ],
+  },
+  {
+    name: "restore-revives-acl",
+    what: "an object returns as public although it was made private later",
+    hunter: "backup",
+    edits: [
+      {
+        file: "src/backup/restoring/object-access.ts",
+        from: "stricterAcl(object.acl, aclLimit(version))",
+        to: "object.acl",
+      },
+    ],
+  },
+  {
+    name: "restore-repeats-itself",
+    what: "an object that got a stricter ACL is sent again by each run",
+    hunter: "backup",
+    edits: [
+      {
+        file: "src/backup/restoring/object-restore.ts",
+        from: "acl !== saved.file.acl &&",
+        to: "false &&",
+      },
+    ],
+  },
+  {
+    name: "rollback-keeps-intruder",
+    what: "a rollback of access keeps the keys that were added since",
+    hunter: "backup",
+    edits: [
+      {
+        file: "src/backup/restoring/iam-rollback.ts",
+        from: "saved.keys.has(name) || !this.keys.has(name)",
+        to: "true",
+      },
+    ],
+  },
+  {
+    name: "rollback-keeps-acls",
+    what: "a rollback of access leaves the ACLs of objects as they are",
+    hunter: "backup",
+    edits: [
+      {
+        file: "src/backup/restoring/object-access.ts",
+        from: "if (acl === details.acl) return [];",
+        to: "if (copy) return [];",
+      },
+    ],
   },
 ] as const;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
+import type { RestoreOptions } from "../../../../src/backup/restore.ts";
 import { hasCode } from "../../../../src/core/errors.ts";
 import type { BackupProcess } from "./backup-process.ts";
 
@@ -10,12 +11,16 @@ const OPTIONS = {
   "accept-loss": { type: "boolean" },
 } as const;
 
+type Restore = (options: Partial<RestoreOptions>) => Promise<unknown>;
+
 /** Knows nothing about a loss but what cask prints, and runs exactly that. */
 export class Operator {
   private readonly terminal: BackupProcess;
+  private readonly restore: Restore;
 
-  constructor(terminal: BackupProcess) {
+  constructor(terminal: BackupProcess, restore: Restore = (options) => terminal.restore(options)) {
     this.terminal = terminal;
+    this.restore = restore;
   }
 
   /** Runs the restore that a warning advises. If that asks, runs each choice that it needs, in order. Returns their number. */
@@ -47,7 +52,7 @@ export class Operator {
     const onProblem = (problem: string) => void problems.push(problem);
     const atMs = values.at === undefined ? undefined : Date.parse(values.at);
     if (name === "backup") await this.terminal.backUp({ acceptsLoss: values["accept-loss"], onProblem });
-    else await this.terminal.restore({ snapshot: values.snapshot, atMs, keys: values.keys, onProblem });
+    else await this.restore({ snapshot: values.snapshot, atMs, keys: values.keys, onProblem });
     assert.equal(problems.length, 0, `${command}: ${problems.join("; ")}`);
   }
 }

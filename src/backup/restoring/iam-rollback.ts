@@ -1,0 +1,100 @@
+import type { SealedKey, SealedPolicy } from "../../iam/iam-records.ts";
+import type { AccessRequest } from "../../protocol/backup.ts";
+import { isSameKey } from "./comparison.ts";
+import type { IamStates } from "./iam-restore.ts";
+import type { RestoreRun } from "./restore-run.ts";
+
+/**
+ * Makes the cluster's access keys and policies exactly those of a state. Each step compares with the cluster first, so a
+ * repetition does only what is still to be done.
+ *
+ * The order keeps every step within what the cluster or the state allows. Keys that the state lacks go first, before a policy
+ * of theirs can get a wider text. A key returns only once its policies have. Other policies that the state lacks go last,
+ * because the cluster refuses to remove one that is attached.
+ */
+export class IamRollback {
+  private readonly run: RestoreRun;
+  private readonly saved: IamStates["saved"];
+  private readonly policies: ReadonlyMap<string, SealedPolicy>;
+  /** The keys that the cluster has at this moment. */
+  private readonly keys: Map<string, SealedKey>;
+  private readonly failedPolicies = new Set<string>();
+
+  constructor(run: RestoreRun, { saved, cluster }: Omit<IamStates, "limit">) {
+    this.run = run;
+    this.saved = saved;
+    this.policies = cluster.policies;
+    this.keys = new Map(cluster.keys);
+  }
+
+  async restoreAll(): Promise<void> {
+    const { saved } = this;
+    for (const name of [...this.keys.keys()]) {
+      if (saved.keys.has(name) || !this.keys.has(name)) continue;
+      if (await this.remove(`the access key ${name}`, { kind: "removeKey", name })) this.forget(name);
+    }
+    for (const policy of saved.policies.values()) await this.restorePolicy(policy);
+    const added = [...this.policies.keys()].filter((name) => !saved.policies.has(name));
+    // If a saved key has a policy that the state does not store, it means the built-in one, which the cluster has overridden.
+    const attached = new Set([...saved.keys.values()].flatMap(({ policies = [] }) => policies));
+    for (const name of added) if (attached.has(name)) await this.removePolicy(name);
+    for (const key of saved.keys.values()) await this.restoreKey(key);
+    for (const name of added) if (!attached.has(name)) await this.removePolicy(name);
+  }
+
+  private async removePolicy(name: string): Promise<void> {
+    if (!(await this.remove(`the policy ${name}`, { kind: "removePolicy", name }))) this.failedPolicies.add(name);
+  }
+
+  private async restorePolicy(policy: SealedPolicy): Promise<void> {
+    const present = this.policies.get(policy.name);
+    // If the node can't decrypt the saved text, the attempt to store it reports that.
+    if (present && (await this.run.sender.haveSameText(policy, present).catch(() => false))) return;
+    const isDone = await this.put(`the policy ${policy.name}`, { kind: "putPolicy", policy });
+    if (!isDone) this.failedPolicies.add(policy.name);
+  }
+
+  private async restoreKey(key: SealedKey): Promise<void> {
+    const what = `the access key ${key.name}`;
+    if (isSameKey(key, this.keys.get(key.name))) return;
+    const policy = key.policies?.find((name) => this.failedPolicies.has(name));
+    if (policy !== undefined) this.run.addProblem(`${what}: left out, because its policy ${policy} is not restored`);
+    else if (await this.put(what, { kind: "putKey", key })) this.forget(key.name);
+  }
+
+  /** Removing or replacing a user also removes its service accounts. */
+  private forget(name: string): void {
+    this.keys.delete(name);
+    for (const key of this.keys.values()) {
+      if (key.account?.parent !== name) continue;
+      this.keys.delete(key.name);
+      if (!this.saved.keys.has(key.name)) this.noteRemoval(`the access key ${key.name}`);
+    }
+  }
+
+  private async put(what: string, request: AccessRequest): Promise<boolean> {
+    const { run } = this;
+    if (!(await this.send(what, request))) return false;
+    run.counts.restored++;
+    run.note(`${what} ${run.isDry ? "would return" : "returns"}`);
+    return true;
+  }
+
+  private async remove(what: string, request: AccessRequest): Promise<boolean> {
+    const isDone = this.run.isDry || (await this.send(what, request));
+    if (isDone) this.noteRemoval(what);
+    return isDone;
+  }
+
+  private noteRemoval(what: string): void {
+    this.run.note(`${what} ${this.run.isDry ? "would be" : "is"} removed, because it is not in the snapshot`);
+  }
+
+  private async send(what: string, request: AccessRequest): Promise<boolean> {
+    const { run } = this;
+    const outcome = await run.attempt(what, () => run.sender.sendAccess(request));
+    if (outcome === "problems") run.counts.problems++;
+    else if (outcome !== "restored") run.addProblem(`${what}: it is in use, or has just been changed; repeat this`);
+    return outcome === "restored";
+  }
+}

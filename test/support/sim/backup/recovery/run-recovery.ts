@@ -1,0 +1,210 @@
+/**
+ * An intruder changes rights and objects, and the cluster then loses its disks, only its metadata, or nothing. An operator
+ * recovers by the printed advice. Each restore is interrupted, completed and repeated, and must keep the three rules.
+ */
+
+import assert from "node:assert/strict";
+import type { RestoreOptions } from "../../../../../src/backup/restore.ts";
+import { snapshotPath } from "../../../../../src/backup/snapshot.ts";
+import { hasCode, messageOf } from "../../../../../src/core/errors.ts";
+import { MemoryTarget } from "../../../backup/memory-target.ts";
+import { BackupProcess } from "../backup-process.ts";
+import { linesOfCluster, restorable } from "../judge.ts";
+import { Operator } from "../operator.ts";
+import { HOUR_MS, Site } from "../site.ts";
+import { ATTACKS, Intruder } from "./intruder.ts";
+import { Rights } from "./rights.ts";
+import { assertNoRevival, assertNoSubstitutes, assertSameAccess, OPTION } from "./rules.ts";
+
+const LOSSES = ["disks lost", "metadata lost", "nothing lost"] as const;
+const PLANS = ["advice followed", "named state first", "state as it was", "newest state damaged"] as const;
+export const RECOVERY_EVENTS = [...ATTACKS, ...LOSSES, ...PLANS, "restore interrupted", "access rolled back"];
+
+const ATTACKS_MAX_COUNT = 8;
+/** Gives the new clusters other random ids than any seed of a campaign has. */
+const NEW_SEED_OFFSET = 2_000_000;
+
+type Command = Partial<RestoreOptions>;
+
+/** Runs on a cluster of its own. `reporter` gets the events, and the log of a run that fails. */
+export async function runRecovery(seed: number, reporter: Site): Promise<void> {
+  const site = await Site.start(seed + NEW_SEED_OFFSET, seed % 4 === 0 ? 3 : 1);
+  try {
+    await new Recovery(site, seed).all();
+  } catch (error) {
+    for (const line of site.cluster.history) reporter.cluster.say(line);
+    throw error;
+  }
+  for (const event of RECOVERY_EVENTS) if (site.cluster.events.has(event)) reporter.note(event);
+}
+
+class Recovery {
+  private readonly site: Site;
+  private readonly seed: number;
+  private readonly target = new MemoryTarget();
+  /** The cluster that is restored. */
+  private cluster: Site;
+  /** After a loss, a new cluster that gets the same commands without interruptions. */
+  private twin: Site | undefined;
+  /** The state that limits a restore without the option. */
+  private limit: Rights | undefined;
+
+  constructor(site: Site, seed: number) {
+    this.site = site;
+    this.seed = seed;
+    this.cluster = site;
+  }
+
+  async all(): Promise<void> {
+    const { site } = this;
+    const intruder = new Intruder(site);
+    const runner = new BackupProcess(site, site.first, this.target);
+    await intruder.setUp();
+    await runner.rounds.run(true);
+    const healthy = new Rights(await linesOfCluster(site));
+    const atMs = site.nowMs;
+    await site.skip(HOUR_MS);
+
+    if (site.chance(0.5)) await intruder.deleteExports();
+    for (let count = 1; count === 1 || (count <= ATTACKS_MAX_COUNT && site.chance(0.8)); count++) {
+      await intruder.attack();
+      if (site.chance(0.2)) await runner.rounds.run(false);
+    }
+    const loss = site.pick(LOSSES);
+    const plan = loss === "nothing lost" ? "named state first" : site.pick(PLANS);
+    const lastSnapshot = plan === "newest state damaged" || site.chance(0.3) ? await runner.backUp() : undefined;
+    await site.cluster.pass(3_000);
+    await runner.rounds.run(false);
+    const newest = new Rights(await linesOfCluster(site));
+    site.note(loss);
+    site.note(plan);
+    if (loss !== "nothing lost") await this.lose(loss, newest);
+
+    if (plan === "state as it was") {
+      this.limit = undefined;
+      await this.restore({ atMs, keys: true, replace: true });
+      return this.assertRecovered(healthy);
+    }
+    if (plan === "advice followed") await this.followAdvice(newest);
+    else {
+      if (plan === "newest state damaged") this.damage(lastSnapshot?.snapshot as string);
+      const advice = await this.restore({ atMs });
+      await this.restore({ atMs, keys: true });
+      await this.assertKeysAsPromised(advice);
+    }
+    const output = await this.restore({ atMs, keys: true, replace: true });
+    if (output.some((line) => line.includes(OPTION))) {
+      await this.restore({ atMs, rollbackAccess: true, replace: site.chance(0.5) });
+      site.note("access rolled back");
+    }
+    await this.assertRecovered(healthy);
+  }
+
+  private async lose(loss: (typeof LOSSES)[number], newest: Rights): Promise<void> {
+    const { site } = this;
+    this.limit = newest;
+    this.twin = await this.newSite(2);
+    if (loss === "disks lost") this.cluster = await this.newSite(3);
+    else {
+      for (const host of site.hosts) {
+        site.cluster.kill(host, "for the loss of its metadata", 0);
+        host.disk.metastore = undefined;
+      }
+      await site.heal();
+    }
+    // A timer may make a backup of the empty cluster before anybody restores it.
+    if (site.chance(0.3)) await this.terminalOf(this.cluster).backUp();
+  }
+
+  private async newSite(number: number): Promise<Site> {
+    const site = await Site.start(this.seed + number * NEW_SEED_OFFSET, 1);
+    await site.skip(this.site.nowMs - site.nowMs + HOUR_MS);
+    return site;
+  }
+
+  /** Nothing can be known of a state that is damaged, so it allows nothing. */
+  private damage(snapshot: string): void {
+    const path = snapshotPath(snapshot);
+    const bytes = this.target.files.get(path) as Buffer;
+    this.target.files.set(path, bytes.subarray(0, this.site.pick([10, bytes.length - 10])));
+    this.limit = new Rights([]);
+  }
+
+  /** The advice alone must bring back the newest state's access and objects, and the objects of a mass deletion. */
+  private async followAdvice(newest: Rights): Promise<void> {
+    const terminal = this.terminalOf(this.cluster);
+    const warning = await terminal.rounds.run(true).then(() => '"cask restore /backup --keys"', messageOf);
+    await new Operator(terminal, (command) => this.restore(command)).restoreAsAdvised(warning);
+    const recovered = await this.rightsOf(this.cluster);
+    assertSameAccess(recovered, newest);
+    for (const path of [...newest.objects.keys(), "exports/1.csv"]) {
+      assert(recovered.objects.has(path), `${path} has not come back`);
+    }
+  }
+
+  private async assertKeysAsPromised(advice: readonly string[]): Promise<void> {
+    const { iam } = await this.rightsOf(this.cluster);
+    for (const line of advice) {
+      const what = /^left out (.*); --keys restores it$/.exec(line)?.[1];
+      assert(what === undefined || iam.has(what), `--keys has not restored ${what}`);
+    }
+  }
+
+  private async assertRecovered(healthy: Rights): Promise<void> {
+    const recovered = await this.rightsOf(this.cluster);
+    for (const path of healthy.objects.keys()) {
+      assert.equal(recovered.contentOf(path), healthy.contentOf(path), `${path} has not come back`);
+    }
+    assertSameAccess(recovered, healthy);
+  }
+
+  /** Runs one command until it is complete, judges it, and returns what it has printed. */
+  private async restore(command: Command): Promise<string[]> {
+    const { site, cluster, twin } = this;
+    site.note("restore", JSON.stringify(command));
+    const before = await this.rightsOf(cluster);
+    const output: string[] = [];
+    const print = (line: string) => void output.push(line);
+    const options = { ...command, onNote: print, onProblem: print };
+    while (site.chance(0.6)) await this.interrupt(options);
+    const { snapshot, changes_until: until } = await this.terminalOf(cluster).restore(options);
+    for (const line of output) site.cluster.say(`== ${line}`);
+
+    const after = await this.rightsOf(cluster);
+    const state = await restorable(this.target, { wanted: snapshot, atMs: until ? Date.parse(until) : undefined });
+    const restored = { before, after, named: new Rights(state.lines), output };
+    if (command.rollbackAccess) assertSameAccess(after, restored.named);
+    else assertNoSubstitutes(restored, command.keys === true);
+    if (this.limit && !command.rollbackAccess) assertNoRevival(restored, this.limit);
+
+    const again = await this.terminalOf(cluster).restore(command);
+    assert.equal(again.restored, 0, "the repetition has restored something");
+    assert.deepEqual((await this.rightsOf(cluster)).summary, after.summary, "the repetition has changed the cluster");
+    if (twin) {
+      await this.terminalOf(twin).restore(command);
+      assert.deepEqual(after.summary, (await this.rightsOf(twin)).summary, "the interruptions have changed the result");
+    }
+    return output;
+  }
+
+  private async interrupt(options: Command): Promise<void> {
+    const { site } = this;
+    const terminal = this.terminalOf(this.cluster);
+    let remaining = site.pick([0, 1, 2, 3, 4, 6, 9, 12, 16, 24]);
+    terminal.onPoint = async (point) => {
+      if (point === "before restoring" && remaining-- === 0) terminal.isKilled = true;
+    };
+    await terminal.restore(options).catch((error: unknown) => {
+      if (!terminal.isKilled || hasCode(error, "PRECONDITION_FAILED")) throw error;
+      site.note("restore interrupted");
+    });
+  }
+
+  private terminalOf(site: Site): BackupProcess {
+    return new BackupProcess(site, site.first, this.target);
+  }
+
+  private async rightsOf(site: Site): Promise<Rights> {
+    return new Rights(await linesOfCluster(site));
+  }
+}
