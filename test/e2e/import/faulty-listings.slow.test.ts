@@ -50,10 +50,11 @@ test.each(CASES)(
     if (!plain || !history) throw new Error("two buckets were added");
     history.settings["versioning"] = versioning("Enabled");
 
-    for (const round of ["first", "second"]) {
+    for (let round = 0; round < 2; round++) {
       const entry = pick(listing === "ListBuckets" ? names : [...plain.objects.keys()]);
-      // No client can find a new bucket that every ListBuckets hides, so in the first run only one of them does.
-      let faultsLeft = listing === "ListBuckets" && round === "first" ? 1 : Number.POSITIVE_INFINITY;
+      // No client can find a new bucket that every ListBuckets hides, so only one of them does.
+      const isNewBucket = listing === "ListBuckets" && (await bodiesInCask(entry)) === null;
+      let faultsLeft = isNewBucket ? 1 : Number.POSITIVE_INFINITY;
       provider.distort = (asked, entries) => {
         if (asked !== listing || !entries.includes(entry) || faultsLeft-- <= 0) return entries;
         return fault === "drops" ? entries.filter((each) => each !== entry) : [...entries, entry];
