@@ -39,7 +39,7 @@ export function confirmDeletions(run: Run, bucket: SourceBucket, inventory: Inve
     for (const version of versions) {
       if (await isVersionAbsent(run.source, bucket, version)) continue;
       throw new Error(
-        `the source has ${subjectOf(bucket.name, version)}, but has not listed it, so nothing is deleted`,
+        `the source has ${subjectOf(bucket.name, version)}, but has not listed it, so nothing is deleted. If the last run says so too, finish the bucket with rclone sync`,
       );
     }
   });

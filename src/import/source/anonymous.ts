@@ -37,7 +37,7 @@ export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?
   const download: SourceRequest | undefined = publicKey ? { method: "HEAD", path: `${name}/${publicKey}` } : undefined;
   const allowing = policyInEffect(settings, name).filter(({ denies }) => !denies);
   const ofAbsentObject = absentObjectUnder(name, allowing);
-  const requests = [download ?? ofAbsentObject, ...listingsUnder(name, allowing)];
+  const requests = [download ?? ofAbsentObject, ...listingsUnder(bucket)];
   const readings = requests.filter((request) => request !== undefined);
   const probes = readings.length > 0 ? readings : uploadListingsUnder(name, allowing);
   let verdict: PolicyVerdict = probes.length > 0 ? "applied" : "unknown";
@@ -58,10 +58,20 @@ function absentObjectUnder(bucket: string, allowing: readonly Statement[]): Sour
   return prefix && { path: prefix.head + ABSENT_KEY };
 }
 
-function listingsUnder(bucket: string, allowing: readonly Statement[]): SourceRequest[] {
-  return allowing
-    .filter(({ actions }) => actions.has("s3:ListBucket"))
-    .map((statement) => ({ path: bucket, query: { ...listingParametersOf(statement), "max-keys": "1" } }));
+/** Returns only listings that the policy as a whole allows: a statement may name another resource, or meet a Deny. */
+function listingsUnder({ name: bucket, settings }: SourceBucket): SourceRequest[] {
+  const statements = policyInEffect(settings, bucket);
+  const sources = { key: [], anonymous: [], bucket: statements };
+  const question = { action: "s3:ListBucket", bucket } as const;
+  const isAllowed = (parameters: Record<string, string>) =>
+    [true, false].some(
+      (isSecure) => evaluate(sources, question, { ...parameters, client: "some", isSecure }).isAllowed,
+    );
+  return statements
+    .filter(({ denies, actions }) => !denies && actions.has("s3:ListBucket"))
+    .map(listingParametersOf)
+    .filter(isAllowed)
+    .map((parameters) => ({ path: bucket, query: { ...parameters, "max-keys": "1" } }));
 }
 
 /** Returns a prefix and a delimiter that meet the statement's conditions. */

@@ -370,6 +370,15 @@ describe("what deletes or publishes", () => {
     expect(await hasSetting("policy")).toBe(true);
   });
 
+  test("tries no listing that the policy as a whole refuses", async () => {
+    const statements = [allow("GetObject", `${name}/*`), allow("ListBucket", name), deny("ListBucket", name)];
+    provider.add(name, { a: "1" }).settings["policy"] = forEverybody(...statements);
+    provider.servesAnonymously = true;
+    provider.intercept = (asked) => refuseAnonymous(asked, asked.key === "");
+    await importFully(provider, cask);
+    expect(await anonymousStatusOf("/a")).toBe(200);
+  });
+
   test("publishes an empty bucket that the source serves", async () => {
     provider.add(name).settings["policy"] = publicPolicy();
     provider.servesAnonymously = true;
