@@ -37,7 +37,11 @@ export function grantsOf({ right, buckets, grants }: Rights): readonly Grant[] {
  * bucket into a folder would write `uploads/../x` outside of `uploads/`.
  */
 export function isBelow(prefix: string, name: string): boolean {
-  return name.startsWith(prefix) && !/(^|[/\\])\.\.([/\\]|$)/.test(name);
+  return name.startsWith(prefix) && !hasDotDotSegment(name);
+}
+
+export function hasDotDotSegment(name: string): boolean {
+  return /(^|[/\\])\.\.([/\\]|$)/.test(name);
 }
 
 /** Parses `*`, `BUCKET` or `BUCKET/PREFIX/`, each with an optional `:RIGHT`. Throws BAD_REQUEST. */

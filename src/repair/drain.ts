@@ -210,6 +210,9 @@ export class Drain {
 
       // An owner that has garbage-collected the blob of an ended version takes no replica. Waiting for this node's own collection would
       // not help, because under steady deletions each pass meets other such blobs.
+      //
+      // If all owners say `collected`, the blob needs no vouch at all. That would lose an object that a rebuild from footers has
+      // revived here, so `askOwners` ignores `collected` while this node has a live row for the blob.
       const unconfirmed = group.map(([key]) => key).filter((key) => !good.has(key));
       for (const [key, answers] of await askOwners(unconfirmed, nodesOf, { isInUse, clock, log, signal })) {
         const collectedCount = [...answers.values()].filter(({ deleted }) => deleted === "collected").length;

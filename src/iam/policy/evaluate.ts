@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from "node:http";
-import { ANY_PREFIX, isBelow, type Scope } from "../../core/grants.ts";
+import { ANY_PREFIX, hasDotDotSegment, isBelow, type Scope } from "../../core/grants.ts";
 import { type Action, groupOf, LISTS } from "./actions.ts";
 import type { Pattern } from "./pattern.ts";
 
@@ -103,7 +103,14 @@ export interface Decision {
   readonly statement: Statement | undefined;
 }
 
-/** Decides each request of every API. Any Deny refuses; otherwise one Allow is needed. */
+/**
+ * Decides each request of every API. The first of these that applies decides, and without any the request is refused:
+ *
+ * 1. A Deny that binds keys: one of the key, of its session, or of the bucket policy.
+ * 2. An Allow of the key, if its session allows the request too.
+ * 3. A Deny of the bucket policy that `sparesKeys`, as one that was written for MinIO does.
+ * 4. An Allow for everybody: one of `anonymous`, or of the bucket policy.
+ */
 export function evaluate(sources: Sources, question: Question, context: ConditionValues): Decision {
   const setsPublicAcl = context.acl === "public-read" && SETTING_ACLS.has(question.action);
   return setsPublicAcl ? evaluatePublicAcl(sources, question, context) : evaluateAction(sources, question, context);
@@ -149,11 +156,12 @@ export function applies(statement: Statement, question: Question, context: Condi
   if (objectAcl && (!file || (objectAcl === "public" ? file.acl !== "public-read" : file.acl === "private")))
     return false;
   if (!hasResource(statement, question)) return false;
-  // A condition that can't be tested must not grant anything. If its value is unknown, such as the address behind an untrusted proxy, a
-  // Deny applies and an Allow does not. If another check of the same request tests it, this one only has to let the request get there.
+  // A condition that can't be tested must not grant anything. If its value is unknown, such as the address behind an untrusted
+  // proxy, a Deny applies and an Allow does not. A deferred one only has to let the request reach the check that tests it.
   const isMet = (condition: Condition) => {
     const result = holds(condition, question, context);
-    return result === "unknown" ? statement.denies === true : (result ?? !statement.denies);
+    if (result === "unknown") return statement.denies === true;
+    return result === "deferred" ? !statement.denies : result;
   };
   return conditions?.every(isMet) ?? true;
 }
@@ -175,21 +183,30 @@ function hasResource(
       isAnyEnough ? each.matchesSomeAfter(root) : !prefix && each.matchesAllAfter(root),
     );
   }
-  if (!denies && !objectAcl && !isBelow("", scope)) return resources.some((each) => each.matchesAllAfter(root));
+  // A program that copies the bucket into a folder would write `uploads/../x` outside of `uploads/`. So an Allow of a prefix does
+  // not cover such a key, and only an Allow of the whole bucket does. A Deny and an object's own ACL match it like any other.
+  if (!denies && !objectAcl && hasDotDotSegment(scope)) return resources.some((each) => each.matchesAllAfter(root));
   const path = (root + scope).slice(0, TEXT_MAX_CHARS);
   return resources.some((each) => each.matches(path));
 }
 
-/** Returns undefined if the condition is left to another authorization check of the same request or upload. */
+/**
+ * A *deferred* condition lets an Allow apply and a Deny not. That is safe only because no access rests on this answer alone:
+ *
+ * - With the client `some`, the question is whether anybody could be allowed. It describes a bucket or a key, or makes a decision
+ *   more careful. Each request that follows is authorized with its own client.
+ * - ANY_PREFIX lets a request reach its handler, which then authorizes each object or listing (`access/route-questions.ts`).
+ * - A request that continues a multipart upload lacks the headers of its beginning. CreateMultipartUpload was authorized with them.
+ */
 function holds(
   condition: Condition,
   { action, scope }: Question,
   context: ConditionValues,
-): boolean | "unknown" | undefined {
+): boolean | "unknown" | "deferred" {
   const { conditionKey, header, values } = condition;
   const { client } = context;
   if (conditionKey === "client") {
-    if (client === "some") return undefined;
+    if (client === "some") return "deferred";
     const given = header ? client?.headers[header]?.toString() : client?.address;
     return !client || (!header && !given) ? "unknown" : passes(condition, given);
   }
@@ -197,7 +214,7 @@ function holds(
   const isOfList = conditionKey === "prefix" || conditionKey === "delimiter";
   // A part has headers of its own, such as the source of a copy.
   const sent = header && context.s3Headers?.[header]?.toString();
-  if (scope === ANY_PREFIX || (context.isContinued && !isOfList && sent === undefined)) return undefined;
+  if (scope === ANY_PREFIX || (context.isContinued && !isOfList && sent === undefined)) return "deferred";
   if (conditionKey === "s3Headers") return passes(condition, sent);
   if (!isOfList) return passes(condition, context[conditionKey]);
   // A list without a prefix is the same as one with an empty prefix.

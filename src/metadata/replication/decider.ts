@@ -9,7 +9,7 @@ import type { Ballot, ConditionalChange } from "../../peer/replication-protocol.
 import type { Condition, Verdict } from "../store/decisions.ts";
 import type { KeyScope } from "../store/version-vectors.ts";
 import { type Freshness, type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
-import { DOUBT_MS, type Link } from "./link.ts";
+import { type Link, UNRESPONSIVE_MS } from "./link.ts";
 import type { Settling } from "./settling.ts";
 
 /** The most changes in one proposal, and the most that may queue for later proposals. */
@@ -65,8 +65,8 @@ export class Decider {
   /** A learner usually talks to one voter, but needs reports from all to choose the same decider as other nodes. */
   private async meetVoters(): Promise<void> {
     const { exchange } = this.options;
-    const areKnown = () => exchange.all.every((link) => link.hasAnsweredLately || link.isDoubtful);
-    if (!areKnown()) await exchange.fetchUntil(areKnown, DOUBT_MS);
+    const areKnown = () => exchange.all.every((link) => link.hasAnsweredLately || link.isUnresponsive);
+    if (!areKnown()) await exchange.fetchUntil(areKnown, UNRESPONSIVE_MS);
   }
 
   /** Retries briefly, because the nodes of a new cluster need a moment until their metadata is complete. */
@@ -92,7 +92,7 @@ export class Decider {
       const node = this.deciderOf(location);
       if (node.uuid === view().self || clock.nowMs() > endMs) return node;
       const link = exchange.link(node.uuid);
-      const hasAnswered = () => clock.nowMs() < link.answeredMs + DOUBT_MS;
+      const hasAnswered = () => clock.nowMs() < link.answeredMs + UNRESPONSIVE_MS;
       if (hasAnswered()) return node;
       const probe = link.fetch.run().catch(() => clock.sleep(PAUSE_MS));
       await untilAny(clock, PAUSE_MS, [probe], hasAnswered);

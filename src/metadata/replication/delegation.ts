@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 import { untilAny } from "../../core/async/deadlines.ts";
 import { failureDomainOf } from "../../placement/failure-domains.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
-import { DOUBT_MS, type Link } from "./link.ts";
+import { type Link, UNRESPONSIVE_MS } from "./link.ts";
 
 /** Retry interval after all voters have refused while some are still completing their metadata. */
 const RETRY_MS = 200;
@@ -96,7 +96,7 @@ export class Delegation {
         hasEnded = true;
       };
       asked.push(ask(voter).then(onAnswer, () => onAnswer(false)));
-      const waitMs = Math.min(DOUBT_MS, Math.max(0, endMs - clock.nowMs()) / 4);
+      const waitMs = Math.min(UNRESPONSIVE_MS, Math.max(0, endMs - clock.nowMs()) / 4);
       await untilAny(clock, waitMs, asked, () => hasAnySucceeded || hasEnded);
       if (hasAnySucceeded) return true;
     }
@@ -122,7 +122,7 @@ export class Delegation {
     if (triesNear) this.triedNearMs = clock.nowMs();
     const rank = (link: Link) => {
       const node = view.node(link.uuid);
-      if (!node || link.isDoubtful || link.failure !== undefined || !link.isComplete) return RANK.unhealthy;
+      if (!node || link.isUnresponsive || link.failure !== undefined || !link.isComplete) return RANK.unhealthy;
       const isNear = failureDomainOf(node) === failureDomainOf(view.ownNode);
       if (link === this.preferred) return isNear || !triesNear ? RANK.preferred : RANK.preferredWhileTryingNear;
       return isNear ? RANK.near : RANK.far;

@@ -108,7 +108,7 @@ export class Exchange {
 
   /** Which nodes answer this one. */
   get answers(): Answers {
-    const known = this.all.filter((link) => (link.hasAnsweredLately && !link.isDoubtful) || link.isSilent);
+    const known = this.all.filter((link) => (link.hasAnsweredLately && !link.isUnresponsive) || link.isSilent);
     return Object.fromEntries(known.map((link) => [link.uuid, !link.isSilent]));
   }
 
@@ -118,8 +118,8 @@ export class Exchange {
    * if the peers reach this node but it can't fetch from them: with a quorum of all nodes, it would otherwise answer alone,
    * with the objects and the access rights of the past.
    */
-  get isInDoubt(): boolean {
-    return this.all.some((link) => this.mayBeOldCopy(link, link.versionVector));
+  get hasLostOwnChanges(): boolean {
+    return this.all.some((link) => this.isShownLostChanges(link, link.versionVector));
   }
 
   private header(): Header {
@@ -286,8 +286,8 @@ export class Exchange {
     if (link.isSilent) link.fetch.run().catch(() => undefined);
     // The peer has caught up. It gets leases again once it confirms an announcement.
     if (link.isLate && covers(seen, metastore.table.versionVector())) link.announce.run().catch(() => undefined);
-    const isInDoubt = () => members.isComplete && this.mayBeOldCopy(link, seen);
-    if (isInDoubt()) await untilAny(this.options.clock, OLD_COPY_WAIT_MS, [link.fetch.run()], () => !isInDoubt());
+    const mayBeOldCopy = () => members.isComplete && this.isShownLostChanges(link, seen);
+    if (mayBeOldCopy()) await untilAny(this.options.clock, OLD_COPY_WAIT_MS, [link.fetch.run()], () => !mayBeOldCopy());
     const isCurrent =
       wantsCurrent && !members.delegates && (await this.forLearners.readBarrier(wantsCurrent === "often"));
     await members.saved();
@@ -295,7 +295,7 @@ export class Exchange {
     return this.changesFor(
       link,
       { seen: since, bookmark },
-      isInDoubt() || (members.isLearner && lacks("learners", { header })),
+      mayBeOldCopy() || (members.isLearner && lacks("learners", { header })),
       isCurrent,
     );
   }
@@ -304,24 +304,24 @@ export class Exchange {
    * Whether the peer has changes that originated here but are missing here, perhaps in a retired series. Its first
    * answer reveals whether this database was restored from a copy, or a power cut only lost a pending version.
    */
-  private mayBeOldCopy({ answer }: Link, seen: Vector): boolean {
+  private isShownLostChanges({ answer }: Link, seen: Vector): boolean {
     const { owner, table } = this.options.metastore;
     if (answer || Object.keys(seen).length === 0) return false;
     const own = Object.keys(seen).filter((series) => series.startsWith(owner));
     return !table.has(Object.fromEntries([...own, ...marksIn(seen)].map((series) => [series, seen[series] ?? 0])));
   }
 
-  /** `isInDoubt` marks the answer as incomplete, so that the peer does not count it toward a quorum. */
+  /** `countsAsIncomplete` marks the answer as incomplete, so that the peer does not count it toward a quorum. */
   private *changesFor(
     link: Link | undefined,
     { seen, bookmark }: Pick<ChangesRequest, "seen" | "bookmark">,
-    isInDoubt = false,
+    countsAsIncomplete = false,
     isCurrent = false,
   ): Generator<ChangesPart> {
     const { metastore, settled, members } = this.options;
     // Build the header before reading the table: its ballot is a promise about all rows stored afterwards.
-    const header = { ...this.header(), ...(isInDoubt && { isComplete: false }) };
-    const lacksNames = isInDoubt || !members.isComplete;
+    const header = { ...this.header(), ...(countsAsIncomplete && { isComplete: false }) };
+    const lacksNames = countsAsIncomplete || !members.isComplete;
     const areVoters = link?.incarnation !== undefined && !members.isLearner && !members.learns(link.uuid);
     // A peer with incomplete metadata can't use a lease, yet writes would wait for it.
     const hasLease = areVoters && link.isComplete && !this.speeds.withholdsLease(link) && link.giveLease();
@@ -336,7 +336,7 @@ export class Exchange {
         hasLease,
         settled: settled.below(end.seen),
         lacksNames: end.lacksNames || lacksNames,
-        ...(isCurrent && !isInDoubt && { isCurrent }),
+        ...(isCurrent && !countsAsIncomplete && { isCurrent }),
       };
       yield end ? { ...part, end: { ...end, ...more } } : part;
     }

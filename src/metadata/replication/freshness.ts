@@ -39,13 +39,13 @@ export class Freshness {
     const { members, exchange } = this.options;
     if (!members.isComplete || !members.areKnown || members.isLearner) return false;
     const { others } = members;
-    if (others.length < members.leastQuorum) return !this.mayBeOldCopy && !exchange.isInDoubt;
+    if (others.length < members.leastQuorum) return !this.awaitsFirstAnswers && !exchange.hasLostOwnChanges;
     const isLeased = (uuid: string) => exchange.link(uuid).isLeased;
     return !exchange.hasLeft && others.every(isLeased) && members.nodes.every(({ uuid }) => isLeased(uuid));
   }
 
   /** A node that can read alone still asks its peers once after starting: only they can tell that its data is old. */
-  private get mayBeOldCopy(): boolean {
+  private get awaitsFirstAnswers(): boolean {
     const { members, exchange } = this.options;
     if (this.hasWaitedForAll || members.isLearner || members.others.length >= members.leastQuorum) return false;
     return exchange.all.some(({ answer }) => !answer);
@@ -70,8 +70,8 @@ export class Freshness {
   }
 
   private async fetchFromEnough(): Promise<readonly string[]> {
-    if (this.mayBeOldCopy) {
-      await this.options.exchange.fetchUntil(() => !this.mayBeOldCopy, OLD_COPY_WAIT_MS);
+    if (this.awaitsFirstAnswers) {
+      await this.options.exchange.fetchUntil(() => !this.awaitsFirstAnswers, OLD_COPY_WAIT_MS);
       this.hasWaitedForAll = true;
     }
     let silent = await this.pull("quorum");
@@ -125,23 +125,43 @@ export class Freshness {
   }
 
   /**
-   * Returns the nodes that are silent, or none if enough have answered. An incomplete member counts as silent, also
-   * this one, as it does while it may be an old copy. But if all nodes have answered, nobody knows more.
+   * Returns the nodes whose answer is still needed for the scope. An empty result means success, for one of two reasons.
+   *
+   * **Enough have answered.** Each settled change is on at least `leastQuorum` members. If fewer than that are unheard, one
+   * of its holders has answered, and this node has stored that answer.
+   *
+   * **Everybody has answered.** Too many answers may then still come from incomplete nodes, as after the loss of several disks.
+   * But each has sent all that it has, so a change that is missing now exists nowhere, and waiting would not bring it back.
+   * That also holds for this node if it may be an old copy: the doubt lasts only until the peer that has raised it answers,
+   * and that answer brings the changes that this node had lost.
    */
   lacking(scope: PullScope, hasAnswered: HasAnswered): string[] {
     const { members, exchange, view } = this.options;
     if (!members.areKnown) return ["the members that this node has not contacted yet"];
-    const links = scope === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
-    const silent = links.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
-    const ownCount = Number(members.isListed && (!members.isComplete || exchange.isInDoubt));
-    const knowsMembers = members.isComplete || silent.length < links.length;
-    // A new node has never met a member that was just removed. A complete one has what that member confirmed.
-    const unlisted = members.isComplete ? [] : links.flatMap(({ answer }) => members.unlistedIn(answer?.header));
-    const silentCount = silent.length + ownCount + new Set(unlisted).size;
-    const rule = { voterCount: members.count, leastQuorum: members.leastQuorum };
-    if (knowsMembers && canPullWithout(silentCount, scope, rule)) return [];
-    const unanswered = [...new Set([...links, ...this.linksFor(scope)])].filter((link) => !hasAnswered(link));
+    const ofMembers = scope === "all" ? [] : members.others.map((uuid) => exchange.link(uuid));
+    if (this.haveEnoughAnswered(scope, ofMembers, hasAnswered)) return [];
+
+    // A removed member is in no view, and a candidate is no member, but "everybody" includes both.
+    const everybody = new Set([...ofMembers, ...this.linksFor(scope)]);
+    const unanswered = [...everybody].filter((link) => !hasAnswered(link));
+    const hasEverybodyAnswered = unanswered.length === 0;
+    if (hasEverybodyAnswered) return [];
     return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
+  }
+
+  /** Counts each node that may have confirmed a change, and of which this node can't be sure to have heard that change. */
+  private haveEnoughAnswered(scope: PullScope, ofMembers: readonly Link[], hasAnswered: HasAnswered): boolean {
+    const { members, exchange } = this.options;
+    // An incomplete member may have lost what it had confirmed, so its answer is worth no more than silence.
+    const unheard = ofMembers.filter((link) => !hasAnswered(link) || !link.answer?.isComplete);
+    // An incomplete node can't rely on its own list of members. It needs that of a complete one.
+    if (!members.isComplete && unheard.length === ofMembers.length) return false;
+
+    const isUnheardItself = members.isListed && (!members.isComplete || exchange.hasLostOwnChanges);
+    // A new node has never met a member that was just removed. A complete one has what that member confirmed.
+    const unlisted = members.isComplete ? [] : ofMembers.flatMap(({ answer }) => members.unlistedIn(answer?.header));
+    const unheardCount = unheard.length + Number(isUnheardItself) + new Set(unlisted).size;
+    return canPullWithout(unheardCount, scope, { voterCount: members.count, leastQuorum: members.leastQuorum });
   }
 
   private linksFor(scope: PullScope): Link[] {

@@ -12,7 +12,7 @@ const LEASE_MARGIN = 1.1;
 const LATELY_MS = 1_200;
 
 /** A node that has left a request unanswered for this time may have failed. */
-export const DOUBT_MS = 400;
+export const UNRESPONSIVE_MS = 400;
 
 /** A node gets no new lease after a request to it is unanswered for this time. Changes would have to wait for it. */
 const NO_LEASE_AFTER_MS = 200;
@@ -52,11 +52,11 @@ interface Requests {
  * is later, and adds a margin for clocks that run at different rates. So the holder has always stopped using a lease before the
  * grantor stops waiting for it. Leases are not stored, and a process therefore assumes that it has just given one to every peer.
  *
- * **Doubtful, silent and late** say how far this node gives up on a peer. They only save time: no write skips a lease because of
+ * **Unresponsive, silent and late** say how far this node gives up on a peer. They only save time: no write skips a lease because of
  * them, and no quorum counts a peer that has not answered.
  *
- * - *Doubtful* and *silent* measure the same thing, the age of the oldest unanswered request, and end with the next answer. A
- *   doubtful peer is passed over when a node is chosen for a task. A silent one is not waited for once a quorum has confirmed.
+ * - *Unresponsive* and *silent* measure the same thing, the age of the oldest unanswered request, and end with the next answer. An
+ *   unresponsive peer is passed over when a node is chosen for a task. A silent one is not waited for once a quorum has confirmed.
  * - *Late* is about rows: the peer may answer promptly, but has missed an announcement or is fetching a backlog. It gets no new
  *   lease, so writes stop waiting for it as soon as its last one has run out. This ends only when it confirms an announcement,
  *   which proves that it has caught up.
@@ -74,7 +74,7 @@ export class Link {
   versionVector: Vector = {};
   isComplete = false;
   answer: Answer | undefined;
-  /** The peer missed an announcement. Until it confirms one, it gets no lease and writes don't wait for it. */
+  /** The peer missed an announcement. It gets no new lease until it confirms one. */
   isLate = false;
   /** Why the last request failed. */
   failure: string | undefined;
@@ -113,8 +113,8 @@ export class Link {
     return this.failure === undefined && this.clock.nowMs() < this.answeredMs + LATELY_MS;
   }
 
-  get isDoubtful(): boolean {
-    return this.unansweredMs > DOUBT_MS;
+  get isUnresponsive(): boolean {
+    return this.unansweredMs > UNRESPONSIVE_MS;
   }
 
   get isSilent(): boolean {

@@ -275,42 +275,103 @@ export class Members {
     };
   }
 
-  /** Merges a peer's header into the membership state. Await `saved` for durability. */
+  /**
+   * Merges a peer's header into the membership state. Await `saved` for durability.
+   *
+   * Headers arrive late, twice and out of order. So on a voter, a header only ever makes the node more careful: it adds
+   * members, lowers `leastQuorum` and raises the ballot. Going the other way takes a full round (`endRound`), in which
+   * every node has been heard afresh.
+   */
   note(from: string, header: Header | undefined): void {
     // A learner that was downgraded to a version without learners considers itself a voter.
     this.noteSeats(header?.seats ?? (this.learns(from) ? { [from]: (this.state.seats?.[from] ?? 0) + 1 } : {}));
-    const { members, older, leastQuorum, ballot, seats, keepMs } = this.state;
     if (!header) {
-      this.change({ members: union(members, [from]), older: union(older, [from]) });
+      // Only a version before 0.3 sends no header, and there every node is a member.
+      this.change({ members: union(this.state.members, [from]), older: union(this.state.older, [from]) });
       return;
     }
+    const { keepMs } = this.state;
     if (header.keepMs !== undefined && header.keepMs !== keepMs?.[from]) {
       this.change({ keepMs: { ...keepMs, [from]: header.keepMs } });
     }
+    // A learner confirms no change and counts no quorum. What it knows of the voters is hearsay, and may be outdated.
     if (this.learns(from) && !this.lists(from)) return;
-    const { self } = this.options.view();
-    const isThere = (uuid: string) => !this.options.isRemoved(uuid) && !this.learns(uuid);
-    const isUpToDate = (uuid: string) => !header.seats || header.seats[uuid] === seats?.[uuid];
-    const withRole = (role: Role) =>
-      Object.keys(header.roles).filter((uuid) => header.roles[uuid] === role && isThere(uuid) && isUpToDate(uuid));
-    const upgraded = withRole("member");
-    const unknown = withRole("older").filter((uuid) => !members.includes(uuid));
-    const stillOlder = union(older, unknown).filter((uuid) => ![self, from, ...upgraded].includes(uuid));
+
     const quorum = this.learns(from) ? Number.POSITIVE_INFINITY : header.quorum;
     this.reportedQuorum = Math.min(this.reportedQuorum, quorum);
-    const all = union(members, [...upgraded, ...unknown, ...this.resignedIn(header).filter(isUpToDate)]);
-    this.change({
-      members: all,
-      older: stillOlder,
-      leastQuorum: Math.min(leastQuorum, quorum, this.isComplete ? leastQuorum : header.leastQuorum),
-      ballot: compareBallots(header.ballot, ballot) > 0 ? header.ballot : ballot,
-      // A learner counts no quorums, so it need not wait for a full round.
-      ...(this.isLearner && {
-        members: all.filter(isThere),
-        leastQuorum: header.leastQuorum,
-        toldQuorum: header.quorum,
-      }),
-    });
+    const { members, older } = this.membersAfter(from, header);
+    const merged = {
+      members,
+      older,
+      leastQuorum: this.leastQuorumAfter(quorum, header),
+      ballot: this.ballotAfter(header),
+    };
+    if (!this.isLearner) {
+      this.change(merged);
+      return;
+    }
+    // A learner has a voter count each quorum for it (`delegates`). Nothing rests on its own values, so it copies the sender's.
+    const voting = members.filter((uuid) => this.mayVote(uuid));
+    this.change({ ...merged, members: voting, leastQuorum: header.leastQuorum, toldQuorum: header.quorum });
+  }
+
+  /**
+   * Invariant: `members` has every node that may hold a confirmed change which this node lacks.
+   *
+   * A read counts the silent ones among the members. If a node that confirms writes were missing from the list, its silence
+   * would go unnoticed, and the read could miss a write that only silent nodes have. So this node takes over whomever the
+   * sender counts, and drops nobody. Listing a node too many only makes requests wait for it.
+   *
+   * Two kinds of node are not taken over, because they would return to the list after each full round that drops them: one
+   * that has been removed or has resigned, and one of whose changes of seat the sender and this node know a different number.
+   * A complete node has their changes already, or still lists them. For an incomplete one, see `resignedIn` and `unlistedIn`.
+   */
+  private membersAfter(from: string, header: Header): Pick<Saved, "members" | "older"> {
+    const { members, older, seats } = this.state;
+    const agreesOnSeat = (uuid: string) => !header.seats || header.seats[uuid] === seats?.[uuid];
+    const withRole = (role: Role) =>
+      Object.keys(header.roles).filter(
+        (uuid) => header.roles[uuid] === role && this.mayVote(uuid) && agreesOnSeat(uuid),
+      );
+    const upgraded = withRole("member");
+    // The sender may not have seen the upgrade of a member that this node knows, so only an unknown one counts as older.
+    const unknownOlder = withRole("older").filter((uuid) => !members.includes(uuid));
+    const resigned = this.resignedIn(header).filter(agreesOnSeat);
+    const notOlder = [this.options.view().self, from, ...upgraded];
+    return {
+      members: union(members, [...upgraded, ...unknownOlder, ...resigned]),
+      older: union(older, unknownOlder).filter((uuid) => !notOlder.includes(uuid)),
+    };
+  }
+
+  private mayVote(uuid: string): boolean {
+    return !this.options.isRemoved(uuid) && !this.learns(uuid);
+  }
+
+  /**
+   * Invariant: every acknowledged change that this node lacks is on at least `leastQuorum` members.
+   *
+   * A read succeeds while fewer members than that are silent. The sender acknowledges changes with `sendersQuorum`, so the
+   * value must not stay above it. A sender with a strict quorum lowers it only after all members have stored this (`toldQuorum`).
+   *
+   * The sender's own `leastQuorum` also covers the quorums of the past. A complete node has seen those itself, or has fetched
+   * their changes in a full round. If it adopted that value nevertheless, two nodes would hand a former quorum back and forth
+   * for ever. An incomplete node knows nothing of the past, and must adopt it.
+   */
+  private leastQuorumAfter(sendersQuorum: number, header: Header): number {
+    const ofPast = this.isComplete ? Number.POSITIVE_INFINITY : header.leastQuorum;
+    return Math.min(this.state.leastQuorum, sendersQuorum, ofPast);
+  }
+
+  /**
+   * Invariant: the ballot never falls.
+   *
+   * It is this node's promise in Paxos. Each answer and each confirmation carries it, and so tells a decider with a lower ballot
+   * that it was overtaken. If it could fall, two deciders could each believe that their proposal for one slot was chosen.
+   */
+  private ballotAfter(header: Header): Ballot {
+    const { ballot } = this.state;
+    return compareBallots(header.ballot, ballot) > 0 ? header.ballot : ballot;
   }
 
   /**

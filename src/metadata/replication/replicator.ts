@@ -456,7 +456,7 @@ export class Replicator {
    */
   get isStuckInDoubt(): boolean {
     const mayAnswer = (link: Link) => link.answer !== undefined && link.failure === undefined && !link.isSilent;
-    return this.exchange.isInDoubt && this.freshness.lacking("quorum", mayAnswer).length > 0;
+    return this.exchange.hasLostOwnChanges && this.freshness.lacking("quorum", mayAnswer).length > 0;
   }
 
   /** Whether gossip says that more than half of the nodes run. */

@@ -3,7 +3,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { patient } from "../../core/async/patient-clock.ts";
 import { Pacer } from "../../core/async/steps.ts";
-import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { CaskError, fieldsOf, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
@@ -29,7 +29,7 @@ import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
 import { type FullDiskHooks, MetadataRoom } from "./room.ts";
 import { writtenBytesOf } from "./row-space.ts";
-import { catchingUp } from "./sqlite-file.ts";
+import { catchingUp, isDamagedFile } from "./sqlite-file.ts";
 import { type MetadataTable, openMainTable, openTable } from "./table.ts";
 import { ownerOf } from "./version-vectors.ts";
 import { LookupCache } from "./writer/lookup-cache.ts";
@@ -53,8 +53,6 @@ const SERIES_BYTES = 6;
 
 /** A client gets an error after this time. */
 const WRITE_TIMEOUT_MS = 10_000;
-
-const NOT_A_DATABASE = /malformed|not a database/;
 
 export interface MetadataHooks extends FullDiskHooks {
   /** See `ClusterClock.view`. */
@@ -139,7 +137,7 @@ export class MetadataStore {
     const writer: TableWriter = await walIndex.open(series).catch(async (error: unknown) => {
       if (hasCode(error, "NO_SPACE") && hasTables(path)) return new LateWriter(() => walIndex.startWriter(series));
       walIndex.close();
-      if (!NOT_A_DATABASE.test(messageOf(error))) throw error;
+      if (!isDamagedFile(fieldsOf(error)["cause"])) throw error;
       await setAside(path);
       log.error({}, `the metadata database is damaged: ${path} was renamed, and is restored from the other nodes`);
       return walIndex.open(series);

@@ -41,8 +41,14 @@ export type LogSize = keyof typeof LOG_LIMITS;
 /** The time of a change while the clock may be wrong: later than all others. */
 export const UNCERTAIN_MS = Date.UTC(10_000, 0);
 
-/** SQLite found a damaged page, or another file than a database. */
-const DAMAGED = [11, 26];
+const SQLITE_CORRUPT = 11;
+const SQLITE_NOTADB = 26;
+
+/** Whether SQLite has found a damaged page, or another file than a database. The low byte is the primary result code. */
+export function isDamagedFile(error: unknown): boolean {
+  const { errcode = 0 } = (error ?? {}) as { errcode?: number };
+  return [SQLITE_CORRUPT, SQLITE_NOTADB].includes(errcode & 0xff);
+}
 
 const SQLITE_IOERR_FSYNC = 1_034;
 
@@ -421,9 +427,9 @@ export class SqliteFile {
    * SQLite can neither change nor delete its row. So callers must check the JSON of peers first.
    */
   private problem(error: unknown): unknown {
-    const { errcode = 0, code, name, message } = error as Error & { errcode?: number; code?: string };
+    const { code, name, message } = error as Error & { code?: string };
     const isMalformed = name === "SyntaxError" || message === "malformed JSON" || code === "ERR_OUT_OF_RANGE";
-    if (!isMalformed && !DAMAGED.includes(errcode & 0xff)) return error;
+    if (!isMalformed && !isDamagedFile(error)) return error;
     this.onDamaged();
     return new CaskError("CORRUPT", "the metadata database is damaged on this node", error);
   }

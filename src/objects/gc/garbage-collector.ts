@@ -44,12 +44,17 @@ export interface GarbageCollectorOptions
 /**
  * Expires objects, and removes the data of deleted and overwritten versions.
  *
- * These are two steps with different risks. *Ending* an object is a change of metadata, which a rollback can undo, and one node does it
- * for the cluster. *Removing* its data is final, and every node does that for its own replicas once the keep period has passed.
+ * That takes three steps, with different risks:
  *
- * Both depend on a time and on settings that may be wrong on this node alone. A clock that has jumped ahead would expire everything, so
- * the collector uses only a time that most clocks have reached, and waits if it knows none. A TTL or a keep period may have been changed
- * through a node that this one has not heard from, so it first pulls from a majority, and ends or releases nothing new if that fails.
+ * 1. *Ending* an object is a change of metadata, which a rollback can undo. One node does it for the cluster.
+ * 2. *Removing* its data is final. Every node does that for its own replicas, once the keep period has passed.
+ * 3. *Purging* its row forgets that it has ended. A member that had missed the end would then send the live row again, and
+ *    the object would be back, without its data. So a row is purged only when every member has its end (`Replicator.stable`).
+ *
+ * The first two depend on a time and on settings that may be wrong on this node alone. A clock that has jumped ahead would
+ * expire everything, so the collector uses only a time that most clocks have reached, and waits if it knows none. A TTL or a
+ * keep period may have been changed through a node that this one has not heard from, so it first pulls from a majority. If
+ * that fails, it ends nothing, and removes only what a purge or another node's horizon has released already.
  */
 export class GarbageCollector {
   /** The time of the last purge whose data this process has removed, as far as it can. */
@@ -119,14 +124,19 @@ export class GarbageCollector {
     if (!metastore.table.hasEnded(nowMs - ageMs)) return true;
     // Older nodes would keep their replicas and report ours as missing.
     if (replicator.nodesLacking("leftoverHorizon").length > 0) return true;
-    // Peers may know of a running backup, and may have completed an upload just before they saw its end.
-    if ((await replicator.pull("all")).length > 0 && (await replicator.pull("majority")).length > 0) return false;
+    if (!(await this.havePeersAnswered())) return false;
     for (;;) {
       const untilMs = Math.min(nowMs - ageMs, new Backups(metastore).heldSinceMs());
       const settled = metastore.table.hasOpenProposal() ? {} : replicator.stable();
       const versions = await metastore.write("beginLeftoverRemoval", untilMs, BATCH_COUNT, settled);
       if ((await this.finishRemoval(versions, new AbortController().signal)) < BATCH_COUNT) return true;
     }
+  }
+
+  /** Peers may know of a running backup. It asks all of them, but a majority must do, or one dead node would fill the disks. */
+  private async havePeersAnswered(): Promise<boolean> {
+    const { replicator } = this.options;
+    return (await replicator.pull("all")).length === 0 || (await replicator.pull("majority")).length === 0;
   }
 
   /** Pulls once after the start, because stale metadata may list blobs as deleted that are allowed again. */
@@ -199,15 +209,16 @@ export class GarbageCollector {
     const { metastore, replicator, buckets } = this.options;
     const keptMs = nowMs - Math.min(shortMs ?? this.options.keepMs, ...buckets.ownKeepMs().values());
     const purgedMs = metastore.table.purgedMs(nowMs);
-    // Peers may know of a running backup, and may have completed an upload just before they saw its end.
-    const hasAll = !metastore.table.hasEnded(Math.max(keptMs, purgedMs)) || (await replicator.pull("all")).length === 0;
-    // All nodes follow this one's horizon, so a majority must confirm the keep periods, and the longest counts.
-    const mayRaise = hasAll || (await replicator.pull("majority")).length === 0;
+    const hasNothingDue = !metastore.table.hasEnded(Math.max(keptMs, purgedMs));
+    // All nodes follow this one's horizon, so it must know each running backup and each keep period, of which the longest counts.
+    const mayRaise = hasNothingDue || (await this.havePeersAnswered());
     const keepMs = shortMs ?? Math.max(this.options.keepMs, replicator.othersKeepMs);
     const heldMs = new Backups(metastore).heldSinceMs();
     const untilMs = (periodMs: number) => (mayRaise ? Math.min(nowMs - periodMs, heldMs) : 0);
     const byBucket = new Map([...buckets.ownKeepMs()].map(([bucket, periodMs]) => [bucket, untilMs(periodMs)]));
     const until = byBucket.size === 0 ? untilMs(keepMs) : { ms: untilMs(keepMs), byBucket };
+    // A silent peer may have completed a multipart upload just before it saw the upload's end. The pull does not rule that out.
+    // So the parts stay until every member has that end, which `mayReturn` in `metadata/store/gc.ts` reads from this vector.
     const stable = metastore.table.hasOpenProposal() ? {} : replicator.stable();
     const versions = await metastore.write("beginRemoval", until, BATCH_COUNT, purgedMs, stable);
     return this.finishRemoval(versions, signal);
@@ -257,7 +268,13 @@ export class GarbageCollector {
     }
   }
 
-  /** Whether this node expires objects for the cluster, as the first voter that keeps up. Several may believe so. */
+  /**
+   * Whether this node expires objects for the cluster, as the first voter that keeps up.
+   *
+   * Several may believe so, and the choice only saves work. Each ends versions by their ids, after its own pull from a majority,
+   * and two ends of one version merge into the earlier one. Two nodes that evict from a full bucket at once both take the least
+   * recently used objects that they know, so the bucket may at worst end up somewhat below its limit.
+   */
   isFirst(): boolean {
     const { metastore, replicator, view } = this.options;
     const nowMs = metastore.clock.wallMs();

@@ -54,7 +54,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "ask-after-start",
     "with a quorum of all members, an old copy answers before it has asked any node",
-    ["metadata/replication/freshness.ts", "return !this.mayBeOldCopy && ", "return "],
+    ["metadata/replication/freshness.ts", "return !this.awaitsFirstAnswers && ", "return "],
   ],
   [
     "keep-by-certain-time",
