@@ -12,7 +12,12 @@ import { sourceFiles } from "./support/rules/source-files.ts";
 const pages = ["src/storage", "src/gossip", "src/metadata", "src/repair", "test/support/sim"];
 const documents = [
   ...["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "deploy/README.md"],
-  ...["src/gossip/protocol.md", "test/api/objects/cockatiel.md", "test/s3/public-suites.md"],
+  ...[
+    "src/gossip/protocol.md",
+    "test/api/objects/cockatiel.md",
+    "test/s3/public-suites.md",
+    "test/campaigns/README.md",
+  ],
   ...pages.map((folder) => `${folder}/README.md`),
   ...readdirSync("docs", { recursive: true }).map((name) => `docs/${name}`),
 ].filter((name) => name.endsWith(".md"));
@@ -118,10 +123,10 @@ test("every section that a message names is on the page that it names", () => {
   expect(missing.map(([mention]) => mention)).toEqual([]);
 });
 
-test("the README lists every page of the manual", () => {
-  const [, contents = ""] = readFileSync("README.md", "utf8").split("## Documentation");
+test("the table of contents lists every page of the manual", () => {
+  const [contents = ""] = readFileSync("docs/index.md", "utf8").split("## Pages that have moved");
   const manual = readdirSync("docs").filter((name) => name.endsWith(".md") && name !== "index.md");
-  expect(manual.filter((name) => !contents.includes(`(docs/${name})`))).toEqual([]);
+  expect(manual.filter((name) => !contents.includes(`(${name})`))).toEqual([]);
 });
 
 /** With quotes. */
