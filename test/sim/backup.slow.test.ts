@@ -1,3 +1,4 @@
+import { runRecovery } from "../support/sim/backup/recovery/run-recovery.ts";
 import { runBackup } from "../support/sim/backup/run-backup.ts";
 
 // `npm run campaign backup` runs more, and requires all events.
@@ -5,13 +6,15 @@ test("the continuous backup equals a fresh snapshot and keeps its promise throug
   const { problem, events } = await runBackup(1);
   expect(problem).toBeNull();
   expect([...events.keys()]).toEqual(
-    expect.arrayContaining([
-      "overlapping rounds",
-      "snapshot by a runner",
-      "drives replaced",
-      "total loss",
-      "restore interrupted",
-      "access rolled back",
-    ]),
+    expect.arrayContaining(["overlapping rounds", "snapshot by a runner", "drives replaced", "total loss"]),
   );
 }, 300_000);
+
+// `npm run campaign backup-recovery` runs more.
+test.each([1, 2, 3, 4, 5, 6])(
+  "each restore after an attack keeps its three rules: seed %i",
+  async (seed) => {
+    expect((await runRecovery(seed)).problem).toBeNull();
+  },
+  120_000,
+);

@@ -32,6 +32,7 @@ export interface Mutant {
     | "access"
     | "capacity"
     | "backup"
+    | "backup-recovery"
     | "health"
     | "lagging"
     | "races";

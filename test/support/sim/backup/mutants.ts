@@ -249,7 +249,7 @@ export const BACKUP_MUTANTS = [
   {
     name: "restore-trusts-volume",
     what: "a surviving drive makes an empty cluster the one that made the backup",
-    hunter: "backup",
+    hunter: "backup-recovery",
     edits: [
       {
         file: "src/backup/snapshots/own-cluster.ts",
@@ -261,7 +261,7 @@ export const BACKUP_MUTANTS = [
   {
     name: "restore-ignores-damage",
     what: "a damaged newest state limits nothing",
-    hunter: "backup",
+    hunter: "backup-recovery",
     edits: [
       { file: "src/backup/restoring/choose-limit.ts", from: "return AccessLimit.unknown();", to: "return undefined;" },
     ],
@@ -269,13 +269,13 @@ export const BACKUP_MUTANTS = [
   {
     name: "restore-forgets-first-state",
     what: "an interrupted restore into an empty cluster goes on with less access",
-    hunter: "backup",
+    hunter: "backup-recovery",
     edits: [{ file: "src/backup/restoring/choose-limit.ts", from: "info.firstRestoredState === state", to: "false" }],
   },
   {
     name: "restore-revives-policy",
     what: "a policy returns although it was narrowed later",
-    hunter: "backup",
+    hunter: "backup-recovery",
     edits: [
       {
         file: "src/backup/restoring/iam-restore.ts",
@@ -287,7 +287,7 @@ export const BACKUP_MUTANTS = [
   {
     name: "restore-revives-acl",
     what: "an object returns as public although it was made private later",
-    hunter: "backup",
+    hunter: "backup-recovery",
     edits: [
       {
         file: "src/backup/restoring/object-access.ts",
@@ -299,7 +299,7 @@ export const BACKUP_MUTANTS = [
   {
     name: "restore-repeats-itself",
     what: "an object that got a stricter ACL is sent again by each run",
-    hunter: "backup",
+    hunter: "backup-recovery",
     edits: [
       {
         file: "src/backup/restoring/object-restore.ts",
@@ -311,7 +311,7 @@ export const BACKUP_MUTANTS = [
   {
     name: "rollback-keeps-intruder",
     what: "a rollback of access keeps the keys that were added since",
-    hunter: "backup",
+    hunter: "backup-recovery",
     edits: [
       {
         file: "src/backup/restoring/iam-rollback.ts",
@@ -323,7 +323,7 @@ export const BACKUP_MUTANTS = [
   {
     name: "rollback-keeps-acls",
     what: "a rollback of access leaves the ACLs of objects as they are",
-    hunter: "backup",
+    hunter: "backup-recovery",
     edits: [
       {
         file: "src/backup/restoring/object-access.ts",

@@ -11,13 +11,11 @@ import { Clients, GENERATION_BYTES } from "./clients.ts";
 import { DISASTER_EVENTS, Disasters } from "./disasters.ts";
 import { assertEqualsFreshSnapshot, assertIntact, assertPointsAsListed, RestoreCheck, restorable } from "./judge.ts";
 import { INDEX_FOLDERS, LIES, type Lie, Lies } from "./lies.ts";
-import { RECOVERY_EVENTS, runRecovery } from "./recovery/run-recovery.ts";
 import { DAY_MS, HOUR_MS, Site } from "./site.ts";
 import { recoverFromTotalLoss } from "./total-loss.ts";
 
 const EPISODES_COUNT = 5;
 const STEPS_COUNT = 6;
-const RECOVERIES_COUNT = 6;
 const CALM_SNAPSHOTS_COUNT = 3;
 /** Two days of states span four generations of rotating objects. All else must take less than one more. */
 const KEPT_GENERATIONS_MAX_COUNT = 5;
@@ -42,13 +40,9 @@ export const EVENTS = [
   ...["drives replaced", "total loss"],
   ...LIES,
   ...DISASTER_EVENTS,
-  ...RECOVERY_EVENTS,
 ];
 
-/**
- * About a week of a cluster with two runners. Each episode has a fault, and ends with a comparison. Disasters follow.
- * Recoveries from attacks come first, each on a small cluster of its own.
- */
+/** About a week of a cluster with two runners. Each episode has a fault, and ends with a comparison. Disasters follow. */
 export async function runBackup(seed: number) {
   // The password alternates, and so that each size of cluster gets both kinds, it skips a turn after four seeds.
   const hasPassword = (seed + Math.floor(seed / 4)) % 2 === 0;
@@ -57,7 +51,6 @@ export async function runBackup(seed: number) {
   site.note(hasPassword ? "encrypted target" : "plaintext target");
   let problem: string | null = null;
   try {
-    for (let i = 0; i < RECOVERIES_COUNT; i++) await runRecovery(seed * RECOVERIES_COUNT + i, site);
     await new Run(site, target).all(seed);
   } catch (error) {
     if (!(error instanceof AssertionError || error instanceof CaskError)) throw error;

@@ -3,10 +3,10 @@
  * recovers by the printed advice. Each restore is interrupted, completed and repeated, and must keep the three rules.
  */
 
-import assert from "node:assert/strict";
+import assert, { AssertionError } from "node:assert/strict";
 import type { RestoreOptions } from "../../../../../src/backup/restore.ts";
 import { snapshotPath } from "../../../../../src/backup/snapshot.ts";
-import { hasCode, messageOf } from "../../../../../src/core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../../../../../src/core/errors.ts";
 import { MemoryTarget } from "../../../backup/memory-target.ts";
 import { BackupProcess } from "../backup-process.ts";
 import { linesOfCluster, restorable } from "../judge.ts";
@@ -18,7 +18,7 @@ import { assertNoRevival, assertNoSubstitutes, assertSameAccess, OPTION } from "
 
 const LOSSES = ["disks lost", "metadata lost", "nothing lost"] as const;
 const PLANS = ["advice followed", "named state first", "state as it was", "newest state damaged"] as const;
-export const RECOVERY_EVENTS = [...ATTACKS, ...LOSSES, ...PLANS, "restore interrupted", "access rolled back"];
+export const EVENTS = [...ATTACKS, ...LOSSES, ...PLANS, "restore interrupted", "access rolled back"];
 
 const ATTACKS_MAX_COUNT = 8;
 /** Gives the new clusters other random ids than any seed of a campaign has. */
@@ -26,16 +26,16 @@ const NEW_SEED_OFFSET = 2_000_000;
 
 type Command = Partial<RestoreOptions>;
 
-/** Runs on a cluster of its own. `reporter` gets the events, and the log of a run that fails. */
-export async function runRecovery(seed: number, reporter: Site): Promise<void> {
-  const site = await Site.start(seed + NEW_SEED_OFFSET, seed % 4 === 0 ? 3 : 1);
+export async function runRecovery(seed: number) {
+  const site = await Site.start(seed, seed % 4 === 0 ? 3 : 1);
+  let problem: string | null = null;
   try {
     await new Recovery(site, seed).all();
   } catch (error) {
-    for (const line of site.cluster.history) reporter.cluster.say(line);
-    throw error;
+    if (!(error instanceof AssertionError || error instanceof CaskError)) throw error;
+    problem = error.message;
   }
-  for (const event of RECOVERY_EVENTS) if (site.cluster.events.has(event)) reporter.note(event);
+  return { problem, log: site.cluster.history, events: site.cluster.events };
 }
 
 class Recovery {
@@ -103,8 +103,8 @@ class Recovery {
   private async lose(loss: (typeof LOSSES)[number], newest: Rights): Promise<void> {
     const { site } = this;
     this.limit = newest;
-    this.twin = await this.newSite(2);
-    if (loss === "disks lost") this.cluster = await this.newSite(3);
+    this.twin = await this.newSite(1);
+    if (loss === "disks lost") this.cluster = await this.newSite(2);
     else {
       for (const host of site.hosts) {
         site.cluster.kill(host, "for the loss of its metadata", 0);
