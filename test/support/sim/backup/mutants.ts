@@ -297,6 +297,18 @@ export const BACKUP_MUTANTS = [
     ],
   },
   {
+    name: "restore-ignores-later-acl",
+    what: "only a damaged later state limits the ACL of an object",
+    hunter: "backup-recovery",
+    edits: [
+      {
+        file: "src/backup/restoring/access-limit.ts",
+        from: "await this.objects.find(location)",
+        to: "null as LaterAcls | null",
+      },
+    ],
+  },
+  {
     name: "restore-repeats-itself",
     what: "an object that got a stricter ACL is sent again by each run",
     hunter: "backup-recovery",

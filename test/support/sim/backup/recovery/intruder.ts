@@ -69,7 +69,8 @@ export class Intruder {
     const bucket = site.pick(BUCKETS);
     const name = site.pick(NAMES);
     const user = site.pick(USERS);
-    const setAcl = ({ objects }: Node, acl: Acl) => objects.setAttributes(() => objects.find(bucket, name), { acl });
+    const setAcl = ({ objects }: Node, acl: Acl, key = name) =>
+      objects.setAttributes(() => objects.find(bucket, key), { acl });
     return {
       "rights widened": [
         ({ policies }) => policies.put(site.pick(["reports", "readonly", "backdoor"]), policy(allow("*", "*"))),
@@ -86,6 +87,9 @@ export class Intruder {
         ({ storedKeys }) => storedKeys.putUser(user, `another password ${++this.count}`, false),
         (node) => setPolicy(node, bucket, [deny("GetObject", `${bucket}/*`)]),
         (node) => setAcl(node, "private"),
+        async (node) => {
+          for (const each of NAMES) await setAcl(node, "private", each);
+        },
       ],
       "rights removed": [
         ({ storedKeys }) => storedKeys.remove(site.pick([user, "job-of-shop"])),

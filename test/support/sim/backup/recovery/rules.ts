@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import { denialsIn, isCovered, statementsIn } from "../../../../../src/iam/policy/statement-json.ts";
-import type { Rights } from "./rights.ts";
+import { Rights } from "./rights.ts";
 
 export const OPTION = "--rollback-access";
 
@@ -49,8 +49,9 @@ export function assertNoSubstitutes({ before, after, named, output }: Restored, 
   }
 }
 
-/** Nobody gains what the newest state refuses them. */
-export function assertNoRevival({ before, after }: Restored, newest: Rights): void {
+/** Nobody gains what the newest state refuses them. If that is damaged, nobody gains anything. */
+export function assertNoRevival({ before, after }: Restored, limit: Rights | "damaged"): void {
+  const newest = limit === "damaged" ? new Rights([]) : limit;
   for (const [what, value] of after.iam) {
     if (isDeepStrictEqual(value, before.iam.get(what))) continue;
     assert.deepEqual(value, newest.iam.get(what), `${what} has come back although it was revoked`);
@@ -61,7 +62,10 @@ export function assertNoRevival({ before, after }: Restored, newest: Rights): vo
   }
   for (const [path, object] of after.objects) {
     if (!after.publishes(path) || before.publishes(path)) continue;
-    assert(newest.wouldPublish(newest.objects.get(path) ?? object), `${path} has become public again`);
+    assert(
+      limit !== "damaged" && newest.wouldPublish(newest.objects.get(path) ?? object),
+      `${path} has become public again`,
+    );
   }
   for (const [bucket, { policy }] of after.buckets) {
     if (before.buckets.has(bucket) && isDeepStrictEqual(before.accessOf(bucket), after.accessOf(bucket))) continue;

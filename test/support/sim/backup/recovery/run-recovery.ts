@@ -47,7 +47,7 @@ class Recovery {
   /** After a loss, a new cluster that gets the same commands without interruptions. */
   private twin: Site | undefined;
   /** The state that limits a restore without the option. */
-  private limit: Rights | undefined;
+  private limit: Rights | "damaged" | undefined;
 
   constructor(site: Site, seed: number) {
     this.site = site;
@@ -122,12 +122,11 @@ class Recovery {
     return site;
   }
 
-  /** Nothing can be known of a state that is damaged, so it allows nothing. */
   private damage(snapshot: string): void {
     const path = snapshotPath(snapshot);
     const bytes = this.target.files.get(path) as Buffer;
     this.target.files.set(path, bytes.subarray(0, this.site.pick([10, bytes.length - 10])));
-    this.limit = new Rights([]);
+    this.limit = "damaged";
   }
 
   /** The advice alone must bring back the newest state's access and objects, and the objects of a mass deletion. */
