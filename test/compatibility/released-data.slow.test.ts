@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { brotliDecompressSync } from "node:zlib";
+import { untilSaved } from "../support/backup/offsite.ts";
 import {
   BACKUP_PASSWORD,
   observe,
@@ -50,6 +51,48 @@ test("the drive of 0.5.0 has each format that this release introduced", async ()
   expect(JSON.parse(readState(drive, "layout.json"))).toMatchObject({ format: 1 });
   expect(JSON.parse(readState(drive, "takeover.json"))).toMatchObject({ format: 1, state: "done" });
   expect(readState(drive, "cluster-secret")).toMatch(/^encrypted 1\n/);
+});
+
+test("the drive of 0.9.0 keeps its private heir, its deleted bucket and the progress of its scrub", async () => {
+  const { drive: packed, env } = dataOf("0.9.0");
+  const drive = await unpacked(packed);
+  const scrub = JSON.parse(readState(drive, "scrub.json"));
+  expect(scrub).toMatchObject({ passes: 1, rest: expect.anything() });
+  const server = await Server.start(CASK, drive, env);
+  const anonymously = async (path: string) => (await server.send(`GET ${path}`, "", {}, null)).status;
+  for (const body of ["first", "second"]) {
+    expect({ heir: await anonymously("/site/public/heir"), other: await anonymously("/site/public/a") }).toEqual({
+      heir: 403,
+      other: 200,
+    });
+    for (const name of ["heir", "a"]) await server.send(`PUT /site/public/${name}`, body);
+  }
+
+  expect((await server.send("HEAD /former")).status).toBe(404);
+  await server.cask("undelete", "former/secret");
+  expect((await server.send("GET /former?policy")).body).toContain('"Deny"');
+  await server.stop();
+  expect(JSON.parse(readState(drive, "scrub.json")).passes).toBeGreaterThanOrEqual(scrub.passes);
+});
+
+test.each(["plain", "encrypted"])("the %s backup of 0.9.0 is continued by the server that made it", async (kind) => {
+  const { drive, env, backup, encryptedBackup } = dataOf("0.9.0");
+  const target = await unpacked(kind === "plain" ? backup : encryptedBackup!.target);
+  const password = kind === "plain" ? {} : { CASK_BACKUP_PASSWORD: BACKUP_PASSWORD };
+  const server = await Server.start(CASK, await unpacked(drive), {
+    ...env,
+    ...password,
+    CASK_BACKUP: `${target} every=1s`,
+  });
+  await server.send("PUT /native/later", "after the upgrade");
+  await untilSaved(server);
+  const observed = await observe(server);
+  await server.stop();
+
+  const replacement = await Server.start(CASK, await folders.make(), env);
+  Object.assign(replacement.cliVariables, password);
+  await replacement.cask("restore", target, "--keys");
+  expect(await observe(replacement)).toEqual(observed);
 });
 
 describe.each(RELEASES)("release %s", (release) => {

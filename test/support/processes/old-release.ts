@@ -9,6 +9,7 @@ const COMMITS = {
   "0.6.0": "a81460ed",
   "0.7.0": "f313803e",
   "0.8.0": "250725c7",
+  "0.9.0": "a26cc5aa",
 } as const;
 
 type Release = keyof typeof COMMITS;
