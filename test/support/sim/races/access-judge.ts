@@ -3,7 +3,8 @@
  *
  * One client sends a request. At a seeded moment during it, another client begins one or several, each of which it repeats
  * after 503. In a run with crashes, the node of the first request dies after a seeded one of its transactions, and returns
- * when the other client has finished.
+ * when the other client has finished. In some other races, that node's links stall at such a moment, and the second client
+ * begins then. The first request can so be overtaken by several others, and still be acknowledged.
  */
 
 import { isUnavailable } from "../lagging/judge.ts";
@@ -24,6 +25,9 @@ const INSIST_MS = 45_000;
 const RETRY_MS = 1_000;
 const SETTLE_MS = 2_000;
 const RETURN_MS = 30_000;
+const STALLING_SHARE = 1 / 3;
+/** The longer stall outlasts a lease, so that the other nodes go on without the stalled one. */
+const STALLS_MS = [800, 2_800];
 
 export interface Script {
   readonly pair: Pair;
@@ -49,6 +53,13 @@ interface Timing {
   readonly offsetMs: number;
   /** The node crashes when this transaction is durable. */
   readonly crashAfterCount?: number | undefined;
+  readonly stall?: Stall | undefined;
+}
+
+interface Stall {
+  /** It begins with the commit of this transaction. */
+  readonly afterCount: number;
+  readonly durationMs: number;
 }
 
 export class AccessJudge {
@@ -76,8 +87,13 @@ export class AccessJudge {
     const reports: string[] = [];
     for (let race = 0; race < racesCount; race++) {
       // The last transactions have the effect, so each of them gets its turn before any earlier one.
-      const crashAfterCount = withCrashes ? transactionsCount - (race % Math.max(1, transactionsCount)) : undefined;
-      const timing = { offsetMs: site.random.next() * durationMs, crashAfterCount };
+      const afterCount = transactionsCount - (race % Math.max(1, transactionsCount));
+      const stalls = !withCrashes && site.chance(STALLING_SHARE);
+      const timing = {
+        offsetMs: site.random.next() * durationMs,
+        crashAfterCount: withCrashes ? afterCount : undefined,
+        stall: stalls ? { afterCount, durationMs: site.pick(STALLS_MS) } : undefined,
+      };
       const { bucket, breaches } = await this.race(stage, timing);
       if (breaches.length > 0)
         reports.push(`${name}, as in ${bucket} with ${JSON.stringify(timing)}: ${breaches.join(", ")}`);
@@ -98,15 +114,16 @@ export class AccessJudge {
     return { durationMs: clock.nowMs() - begunMs, transactionsCount };
   }
 
-  private async race(stage: Stage, { offsetMs, crashAfterCount }: Timing) {
+  private async race(stage: Stage, { offsetMs, crashAfterCount, stall }: Timing) {
     const { site, script } = this;
     const fixture = await this.prepare(stage.builder);
     const restoreSpeed = stage.slowDown();
     let hasFirstEnded = false;
+    const stalling = stall && this.stall(stage.hosts.a, stall);
     const first = this.sendFirst(stage.hosts.a, fixture, crashAfterCount).finally(() => {
       hasFirstEnded = true;
     });
-    await Promise.race([first, site.clock.sleep(offsetMs)]);
+    await Promise.race([first, stalling?.begun ?? site.clock.sleep(offsetMs)]);
     const others: Success[] = [];
     let overlappingCount = 0;
     for (const operation of script.others) {
@@ -116,6 +133,7 @@ export class AccessJudge {
       others.push(await this.insist(stage, host, operation, fixture));
     }
     const successes = [await first, ...others];
+    await stalling?.end();
     restoreSpeed();
     const readings = stage.hosts.a.run ? [] : await this.bringBack(stage.hosts.a, fixture);
     await site.clock.sleep(SETTLE_MS);
@@ -154,6 +172,30 @@ export class AccessJudge {
     const answering = this.send(host, this.script.first, fixture, "a");
     answering.catch(() => undefined); // A crashed node never answers.
     return Promise.race([answering, crashed.promise]).finally(stopCounting);
+  }
+
+  /** Whatever the node sends or is sent during the stall arrives at its end. */
+  private stall(host: Host, { afterCount, durationMs }: Stall) {
+    const { clock, cluster } = this.site;
+    const { promise: begun, resolve } = Promise.withResolvers<void>();
+    const usual = cluster.network.latencyMs;
+    let endMs = 0;
+    const leftMs = () => Math.max(0, endMs - clock.nowMs());
+    cluster.network.latencyMs = (from, to) => usual(from, to) + ([from, to].includes(host.url) ? leftMs() : 0);
+    let count = 0;
+    // A peer's fetch may be waiting for this very transaction, so a stall after it would come too late.
+    const stopCounting = justBeforeEachCommit(host, () => {
+      if (++count !== afterCount) return;
+      endMs = clock.nowMs() + durationMs;
+      this.note("stall during a request");
+      resolve();
+    });
+    const end = async () => {
+      stopCounting();
+      await clock.sleep(leftMs());
+      cluster.network.latencyMs = usual;
+    };
+    return { begun, end };
   }
 
   /** An attempt that got 503 may have taken effect, and the next one may then fail because of it. */
@@ -234,14 +276,21 @@ export class AccessJudge {
 
 /** Calls `then` just after each metadata transaction of the node, before a peer can have its rows. Returns a function that stops it. */
 function afterEachTransaction({ clock }: Site, host: Host, then: () => void): () => void {
-  const usual = host.directoryTrouble;
   let isStopped = false;
-  host.directoryTrouble = async (...args) => {
-    await usual(...args);
-    clock.timer(0, () => isStopped || then());
-  };
+  const stop = justBeforeEachCommit(host, () => clock.timer(0, () => isStopped || then()));
   return () => {
     isStopped = true;
+    stop();
+  };
+}
+
+function justBeforeEachCommit(host: Host, then: () => void): () => void {
+  const usual = host.directoryTrouble;
+  host.directoryTrouble = async (...args) => {
+    await usual(...args);
+    then();
+  };
+  return () => {
     host.directoryTrouble = usual;
   };
 }

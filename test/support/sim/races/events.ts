@@ -14,6 +14,7 @@ export const EVENTS = [
   "access judged",
   "access partly refused",
   "crash during a request",
+  "stall during a request",
 ] as const;
 
 export type Event = (typeof EVENTS)[number];

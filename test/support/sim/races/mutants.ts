@@ -83,6 +83,39 @@ export const RACE_MUTANTS = [
     edits: [{ file: "src/objects/attribute-changes.ts", from: 'attributes.acl !== "private" && ', to: "" }],
   },
   {
+    name: "change-by-id-hides-private",
+    what: "a change of the former version by its id keeps an overlapping private from the new one",
+    hunter: "races",
+    options: [
+      ...["--pair", "PutObjectAcl:private+PutObject", "--state", "versioned/public/plain"],
+      ...["--follow-ups", "PutObjectAcl:version", "--crashes", "no"],
+    ],
+    edits: [
+      {
+        file: "src/metadata/store/versions/inheritance.ts",
+        from: "return madePrivateMs(details, attributeTimesMs);",
+        to: 'return details.acl === "private" ? (changedAsCurrentMs(version, attribute) ?? 0) : 0;',
+      },
+    ],
+  },
+  {
+    name: "publication-by-id-hides-private",
+    what: "a public-read for the former version by its id keeps an overlapping private from the new one",
+    hunter: "races",
+    options: [
+      ...["--pair", "PutObjectAcl:private+PutObject", "--state", "versioned/public/plain"],
+      ...["--follow-ups", "PutObjectAcl:version-public-read", "--crashes", "no"],
+    ],
+    edits: [{ file: "src/metadata/store/details-updates.ts", from: "isHidden && ", to: "false && " }],
+  },
+  {
+    name: "setting-outlives-deletion",
+    what: "an empty bucket gets a policy before a crashed node brings its deletion, and keeps that policy but not its lock",
+    hunter: "races",
+    options: ["--pair", "DeleteBucket+PutBucketPolicy", "--state", "empty/locked", "--crashes", "yes"],
+    edits: [{ file: "src/buckets/buckets.ts", from: "if (canOutliveDeletion)", to: "if (false)" }],
+  },
+  {
     name: "key-created-twice",
     what: "two nodes both create an access key of one name, and one of the secrets does not work",
     hunter: "races",
