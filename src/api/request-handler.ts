@@ -75,50 +75,86 @@ function guarded(answer: Answer<PeerContext>): Answer {
  * and handlers, for every other spelling.
  */
 export function createRequestHandler(contexts: MainPortContexts): RequestListener {
-  const app = createApp(contexts);
-  const { files: context, pages, browsers } = contexts;
-  /** `doubt` is the error if the bucket's access settings could not be brought up to date. The request then fails. */
-  const handle: (req: IncomingMessage, res: ServerResponse, doubt?: unknown) => void = (req, res, doubt) => {
-    const url = req.url as string;
-    const [, blobRoute, key] = BLOB_PATH.exec(url) ?? [];
-    const found = blobRoute ? BLOB_ROUTES.get(blobRoute) : routeAt(pathOf(req));
-    const route = found?.name ?? "other";
-    measure(context, route, req, res);
-    // A download replaces this. Blobs by hash are left out only because a header that is set early slows their responses.
-    if (!blobRoute) res.setHeader("cache-control", "no-store");
-    const fail = (error: unknown) =>
-      sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
-    try {
-      if (CLIENT_ROUTES.has(route) && browsers.permit(req, res)) return;
-      if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
-      context.access.checkRoute(req, found);
-    } catch (refusal) {
-      if (redirectsToBuckets(context, req)) return redirect(res, pathTo("buckets"));
-      if (route !== "files") return fail(refusal);
-      if (!doubt) return void answerPublic(context, req, res, refusal).catch(fail);
-    }
-    if (doubt) return fail(doubt);
-    if (found && needOf(found, req) === undefined) return answerOtherMethod(found, req, res, fail);
-    const posted = req.method === "POST" ? POSTS[url] : undefined;
-    const answer = OBJECT_APIS[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
-    if (!answer) return app(req, res);
-    answer(contexts, req, res, key as Key).catch(fail);
-  };
+  const port = { contexts, app: createApp(contexts) };
+  const { files: context } = contexts;
   return (req, res) => {
     if (req.method === "GET" || req.method === "HEAD") req.url = withCanonicalBlobPath(req.url as string);
-    const [, bucket, name] = (req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))) || [];
-    const isDownload = Boolean(name) && (req.method === "GET" || req.method === "HEAD");
-    const isUpload = Boolean(name) && (req.method === "PUT" || req.method === "POST");
-    const preparing = bucket && req.method !== "OPTIONS" && context.access.prepare(decoded(bucket), isDownload);
-    if (!preparing) return handle(req, res);
-    const prepared = isUpload ? countUpload(context, preparing, () => null) : preparing;
+    const preparing = prepare(context, req);
+    if (!preparing) return handle(port, req, res);
     const handleIfConnected = (doubt?: unknown) => {
-      if (!req.destroyed) handle(req, res, doubt);
+      if (!req.destroyed) handle(port, req, res, doubt);
     };
-    prepared
+    preparing
       .then(() => handleIfConnected(), handleIfConnected)
       .catch((error: unknown) => sendRefusal(context, res, error));
   };
+}
+
+interface MainPort {
+  readonly contexts: MainPortContexts;
+  readonly app: RequestListener;
+}
+
+/** A request whose route has been looked up. */
+interface Routed {
+  readonly req: IncomingMessage;
+  readonly res: ServerResponse;
+  readonly found: Route | undefined;
+  readonly route: Route["name"] | "other";
+  readonly fail: (error: unknown) => void;
+}
+
+/** Brings the access settings of the request's bucket up to date. Returns undefined if the request need not wait for that. */
+function prepare(context: MainPortContexts["files"], req: IncomingMessage): Promise<unknown> | undefined {
+  const [, bucket, name] = (req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))) || [];
+  if (!bucket || req.method === "OPTIONS") return undefined;
+  const isDownload = Boolean(name) && (req.method === "GET" || req.method === "HEAD");
+  const isUpload = Boolean(name) && (req.method === "PUT" || req.method === "POST");
+  const preparing = context.access.prepare(decoded(bucket), isDownload);
+  if (!preparing) return undefined;
+  return isUpload ? countUpload(context, preparing, () => null) : preparing;
+}
+
+/** `doubt` is the error if `prepare` has failed. */
+function handle({ contexts, app }: MainPort, req: IncomingMessage, res: ServerResponse, doubt?: unknown): void {
+  const { files: context } = contexts;
+  const url = req.url as string;
+  const [, blobRoute, key] = BLOB_PATH.exec(url) ?? [];
+  const found = blobRoute ? BLOB_ROUTES.get(blobRoute) : routeAt(pathOf(req));
+  const route = found?.name ?? "other";
+  measure(context, route, req, res);
+  // A download replaces this. Blobs by hash are left out only because a header that is set early slows their responses.
+  if (!blobRoute) res.setHeader("cache-control", "no-store");
+  const fail = (error: unknown) =>
+    sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
+  if (!authorize(contexts, { req, res, found, route, fail }, doubt)) return;
+
+  if (found && needOf(found, req) === undefined) return answerOtherMethod(found, req, res, fail);
+  const posted = req.method === "POST" ? POSTS[url] : undefined;
+  const answer = OBJECT_APIS[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
+  if (!answer) return app(req, res);
+  answer(contexts, req, res, key as Key).catch(fail);
+}
+
+/**
+ * Returns whether the request may go on to its handler. Otherwise it has been answered here. With outdated access settings,
+ * neither a grant nor the refusal of an object can be trusted, so the client gets the `doubt` instead.
+ */
+function authorize(contexts: MainPortContexts, { req, res, found, route, fail }: Routed, doubt: unknown): boolean {
+  const { files: context, pages, browsers } = contexts;
+  try {
+    if (CLIENT_ROUTES.has(route) && browsers.permit(req, res)) return false;
+    if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
+    context.access.checkRoute(req, found);
+  } catch (refusal) {
+    if (redirectsToBuckets(context, req)) redirect(res, pathTo("buckets"));
+    else if (route !== "files") fail(refusal);
+    else if (doubt) fail(doubt);
+    else answerPublic(context, req, res, refusal).catch(fail); // the object's own ACL may allow it
+    return false;
+  }
+  if (doubt) fail(doubt);
+  return !doubt;
 }
 
 /** Shared caches keep no response to a request with `Authorization`, but they don't know the cookie. */
