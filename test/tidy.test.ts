@@ -17,6 +17,7 @@ describe("the rules detect", () => {
     ["a callback that does nothing until it is assigned", "  onFull: () => void = () => undefined;"],
     ["a callback that is missing until it is assigned", "  makeRoom?: () => void;"],
     ["a limiter with a copy of a setting", "const rate = new RateLimit(config.CASK_SCRUB_RATE, clock);"],
+    ["a comment beyond the formatter's width", `// ${"word ".repeat(30)}`],
     ["default exports", "export default 1;"],
     ["any", "function f(a: any) {}"],
     ["a caught error without a name", "try { a(); } catch { b(); }"],

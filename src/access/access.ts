@@ -115,7 +115,9 @@ export class Access {
     throw uncertainKeys();
   }
 
-  /** Signs a login cookie or a share link. The signature is valid until the access key is removed or gets a new secret. */
+  /**
+   * Signs a login cookie or a share link. The signature is valid until the access key is removed or gets a new secret.
+   */
   sign(key: AccessKey, text: string): string {
     return hmac(this.options.stored.signingKeysOf(key)[0], text);
   }
@@ -283,7 +285,9 @@ export class Access {
     return new RequestClient(req, this.options.proxies);
   }
 
-  /** The value of `aws:SecureTransport`. Any client can forge a proxy's header, so it counts only with CASK_TLS_PROXY. */
+  /**
+   * The value of `aws:SecureTransport`. Any client can forge a proxy's header, so it counts only with CASK_TLS_PROXY.
+   */
   isSecure(req: Head): boolean {
     return protocolOf(req, this.options.hasTlsProxy) === "https";
   }

@@ -1,6 +1,7 @@
 /**
- * Summarises what the evaluator decides for whole sets of requests. A statement that applies to only some of a set, by a
- * condition or a wildcard, is counted once for the caller and once against. If the decisions agree, they hold for all.
+ * Summarises what the evaluator decides for whole sets of requests. A statement that applies to only some of a set, by
+ * a condition or a wildcard, is counted once for the caller and once against. If the decisions agree, they hold for
+ * all.
  */
 
 import type { AccessKey } from "../core/access-key.ts";

@@ -104,7 +104,10 @@ interface Routed {
   readonly fail: (error: unknown) => void;
 }
 
-/** Brings the access settings of the request's bucket up to date. Returns undefined if the request need not wait for that. */
+/**
+ * Brings the access settings of the request's bucket up to date. Returns undefined if the request need not wait for
+ * that.
+ */
 function prepare(context: MainPortContexts["files"], req: IncomingMessage): Promise<unknown> | undefined {
   const [, bucket, name] = (req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))) || [];
   if (!bucket || req.method === "OPTIONS") return undefined;
@@ -129,16 +132,16 @@ function handle({ contexts, app }: MainPort, req: IncomingMessage, res: ServerRe
     sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
   if (!authorize(contexts, { req, res, found, route, fail }, doubt)) return;
 
-  if (found && needOf(found, req) === undefined) return answerOtherMethod(found, req, res, fail);
   const posted = req.method === "POST" ? POSTS[url] : undefined;
   const answer = OBJECT_APIS[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
-  if (!answer) return app(req, res);
-  answer(contexts, req, res, key as Key).catch(fail);
+  if (found && needOf(found, req) === undefined) answerOtherMethod(found, req, res, fail);
+  else if (answer) answer(contexts, req, res, key as Key).catch(fail);
+  else app(req, res);
 }
 
 /**
- * Returns whether the request may go on to its handler. Otherwise it has been answered here. With outdated access settings,
- * neither a grant nor the refusal of an object can be trusted, so the client gets the `doubt` instead.
+ * Returns whether the request may go on to its handler. Otherwise it has been answered here. With outdated access
+ * settings, neither a grant nor the refusal of an object can be trusted, so the client gets the `doubt` instead.
  */
 function authorize(contexts: MainPortContexts, { req, res, found, route, fail }: Routed, doubt: unknown): boolean {
   const { files: context, pages, browsers } = contexts;

@@ -43,8 +43,8 @@ export function whileAnnounced<T extends SnapshotOutcome>(
 }
 
 /**
- * Lets the cluster keep deleted bytes while `work` runs. A cluster that can't note that, for example because its disks are
- * full, is backed up anyway.
+ * Lets the cluster keep deleted bytes while `work` runs. A cluster that can't note that, for example because its disks
+ * are full, is backed up anyway.
  */
 export async function whileHeld<T>(
   options: AnnouncementOptions,

@@ -9,7 +9,9 @@ export class Backlog implements Unsent {
   bytes = 0;
   blobs = 0;
 
-  /** Takes one content off the backlog while `send` passes it through `counted`, and the rest when that has succeeded. */
+  /**
+   * Takes one content off the backlog while `send` passes it through `counted`, and the rest when that has succeeded.
+   */
   async track(
     sizeBytes: number,
     send: (counted: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>) => Promise<void>,

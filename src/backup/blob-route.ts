@@ -1,8 +1,8 @@
 import { hasCode } from "../core/errors.ts";
 
 /**
- * Transfers standalone blobs through the operators' route, which accepts the cluster secret. Nodes before 0.7 refuse them
- * there, and get them through the clients' route from then on.
+ * Transfers standalone blobs through the operators' route, which accepts the cluster secret. Nodes before 0.7 refuse
+ * them there, and get them through the clients' route from then on.
  */
 export class BlobRoute {
   private isOldNode = false;

@@ -41,8 +41,8 @@ export interface CheckResult {
 }
 
 /**
- * Reads and hashes all contents that any snapshot or change file refers to. For each damaged or missing one, reports an affected
- * object.
+ * Reads and hashes all contents that any snapshot or change file refers to. For each damaged or missing one, reports an
+ * affected object.
  */
 export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   const { target, onProgress } = options;

@@ -43,8 +43,8 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
 }
 
 /**
- * Whether the cluster has all changes up to a position, or undefined if its nodes are older than 0.6. Rejects with DONT_KNOW
- * if too few nodes respond.
+ * Whether the cluster has all changes up to a position, or undefined if its nodes are older than 0.6. Rejects with
+ * DONT_KNOW if too few nodes respond.
  */
 export async function hasPosition(cask: Cask, position: Vector): Promise<boolean | undefined> {
   const query = `?position=${encodeURIComponent(JSON.stringify(position))}`;

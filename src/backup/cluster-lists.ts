@@ -70,9 +70,9 @@ export class ClusterLists {
   /**
    * Returns a view of the target that downloads each snapshot only once, however often it is read.
    *
-   * The caller must hold a lock, and read only snapshots and blob lists that it has listed. No removal can have deleted these,
-   * so the view rejects if one is not found. Without that file, a new snapshot could overlook a loss, which pruning would
-   * then make final.
+   * The caller must hold a lock, and read only snapshots and blob lists that it has listed. No removal can have deleted
+   * these, so the view rejects if one is not found. Without that file, a new snapshot could overlook a loss, which
+   * pruning would then make final.
    */
   caching(target: Target): Target {
     const downloads = new Map<string, Promise<FileHandle>>();
@@ -161,8 +161,8 @@ export interface Losses {
 }
 
 /**
- * Yields the position, access keys and the settings of all buckets, then all versions in order. With `since`, it yields only
- * the object keys that have changed, and may reject with CURSOR_EXPIRED.
+ * Yields the position, access keys and the settings of all buckets, then all versions in order. With `since`, it yields
+ * only the object keys that have changed, and may reject with CURSOR_EXPIRED.
  */
 export async function* requestMetadata(cask: Cask, since?: Vector): AsyncGenerator<Listed> {
   const scope = since ? `since=${encodeURIComponent(JSON.stringify(since))}` : "position";

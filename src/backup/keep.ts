@@ -36,9 +36,9 @@ export interface RemovalOptions extends PlanOptions {
 }
 
 /**
- * Removes old snapshots, change files and blob lists of one cluster, and the contents that none of the others names. Rejects
- * with PRECONDITION_FAILED while another process makes a backup or if the new snapshot is empty or partial. It deletes
- * nothing unless it has read every file that stays, and rejects with the reason otherwise.
+ * Removes old snapshots, change files and blob lists of one cluster, and the contents that none of the others names.
+ * Rejects with PRECONDITION_FAILED while another process makes a backup or if the new snapshot is empty or partial. It
+ * deletes nothing unless it has read every file that stays, and rejects with the reason otherwise.
  */
 export function removeOld(
   target: Target,

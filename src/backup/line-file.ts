@@ -49,7 +49,10 @@ export async function writeLines<Header extends { readonly format: number }>(
   }
 }
 
-/** Rejects with NOT_FOUND, with CORRUPT if the file is damaged, also at its end, and with BAD_ROOT if its format is later. */
+/**
+ * Rejects with NOT_FOUND, with CORRUPT if the file is damaged, also at its end, and with BAD_ROOT if its format is
+ * later.
+ */
 export async function* readLines<Expected extends Line, Header>(
   target: Target,
   path: string,

@@ -14,7 +14,10 @@ const RENEW_MS = 60_000;
 /** A lock that was not renewed for this time belongs to a process that has ended. */
 export const STALE_MS = 15 * RENEW_MS;
 
-/** A `backup` adds contents, a `removal` deletes those that no snapshot refers to, and a `setup` creates an encryption key. */
+/**
+ * A `backup` adds contents, a `removal` deletes those that no snapshot refers to, and a `setup` creates an encryption
+ * key.
+ */
 export type Purpose = "backup" | "removal" | "setup";
 
 interface Holder {
@@ -28,7 +31,8 @@ interface Holder {
  * snapshot last, so a concurrent removal could delete contents that this snapshot needs.
  *
  * Each process writes its own lock before it reads the others. Of two that begin at the same moment, at least one
- * therefore sees the other. That holds only if listings show new files at once, so a removal also looks for its own lock.
+ * therefore sees the other. That holds only if listings show new files at once, so a removal also looks for its own
+ * lock.
  */
 export class Lock {
   private readonly target: Target;
@@ -83,8 +87,8 @@ export class Lock {
   }
 
   /**
-   * Passes on the lines of a snapshot or a change file. If the lock was lost, a removal may have deleted their contents.
-   * It then fails before their end, so that the file is not stored.
+   * Passes on the lines of a snapshot or a change file. If the lock was lost, a removal may have deleted their
+   * contents. It then fails before their end, so that the file is not stored.
    */
   async *guard<T>(lines: AsyncIterable<T>): AsyncGenerator<T> {
     yield* lines;
@@ -116,8 +120,8 @@ export class Lock {
   }
 
   /**
-   * Returns null if the lock was released meanwhile, or is damaged: a running process writes it whole. A 404 may be false,
-   * so a backup asks again, and a removal, which can wait, gives way.
+   * Returns null if the lock was released meanwhile, or is damaged: a running process writes it whole. A 404 may be
+   * false, so a backup asks again, and a removal, which can wait, gives way.
    */
   private async read(path: string): Promise<Holder | null> {
     const chunks = (await this.target.get(path)) ?? (await this.target.get(path));

@@ -33,7 +33,9 @@ export interface MissingBlobsOptions {
   readonly onNote?: ((text: string) => void) | undefined;
 }
 
-/** Adds the missing blobs that the target has to `listed`, unless an operator has deleted them or accepts their loss. */
+/**
+ * Adds the missing blobs that the target has to `listed`, unless an operator has deleted them or accepts their loss.
+ */
 export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOptions): Promise<void> {
   const { cask, target, snapshots, blobLists, contents, reported, acceptsLoss, onNote } = options;
   const missing = await savedBlobs(target, { snapshots, blobLists }, (key) => !listed.has(key));

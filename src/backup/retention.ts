@@ -67,17 +67,20 @@ export interface PlanOptions {
 }
 
 /**
- * Returns what pruning may remove. Throws PRECONDITION_FAILED if the new snapshot is partial, may hide a loss, or is empty and
- * would replace others.
+ * Returns what pruning may remove. Throws PRECONDITION_FAILED if the new snapshot is partial, may hide a loss, or is
+ * empty and would replace others.
  *
- * The rules alone would destroy a backup when it is needed most. After a cluster has lost its objects, each new snapshot is a valid one
- * of what is left, and would push the last good ones out. So the rules only propose, and these stay whatever they say:
+ * The rules alone would destroy a backup when it is needed most. After a cluster has lost its objects, each new
+ * snapshot is a valid one of what is left, and would push the last good ones out. So the rules only propose, and these
+ * stay whatever they say:
  *
  * - everything up to a snapshot that has shown a loss, until an operator accepts that loss;
  * - the new snapshot and the one before it, and whatever is younger than MIN_AGE_MS, in case a loss is not noticed yet;
- * - the snapshots of other clusters. A cluster that has lost all its disks is another cluster, and its first snapshot is empty.
+ * - the snapshots of other clusters. A cluster that has lost all its disks is another cluster, and its first snapshot
+ *   is empty.
  *
- * Ages count from the new snapshot and not from a clock. So a backup that has not run for months does not expire meanwhile.
+ * Ages count from the new snapshot and not from a clock. So a backup that has not run for months does not expire
+ * meanwhile.
  */
 export function planRemoval(
   { catalog, changes, blobLists }: IndexFiles,
@@ -93,8 +96,8 @@ export function planRemoval(
     throw new CaskError("PRECONDITION_FAILED", "the cluster has shrunk, and the next snapshot will check for a loss");
   }
   const loss = lastLoss(snapshotsOf(last.cluster, catalog));
-  // After a loss, `previous` names the last snapshot from before it. Once the loss is accepted, that one may go, and the
-  // snapshot before the new one is simply its neighbor.
+  // After a loss, `previous` names the last snapshot from before it. Once the loss is accepted, that one may go, and
+  // the snapshot before the new one is simply its neighbor.
   const needed = new Set([last.name, last.accepted ? own.at(-2)?.name : last.previous]);
   for (const { name, number } of own) if (loss && number <= loss.number) needed.add(name);
   const isRecent = (file: ChangeFile) => snapshotMs(last.name) - changeMs(file) < MIN_AGE_MS;
@@ -118,9 +121,9 @@ export function planRemoval(
 /**
  * Returns the lists that no state of the last two days needs, and those of clusters whose snapshots are all deleted.
  *
- * A state has the blobs of its snapshot, and of the lists that this snapshot does not include. The states of the last two
- * days build on the snapshots of these days, and on the newest one from before them. So no such state reads a list that
- * all of these snapshots include. An older snapshot that stays still has the blobs that it names itself.
+ * A state has the blobs of its snapshot, and of the lists that this snapshot does not include. The states of the last
+ * two days build on the snapshots of these days, and on the newest one from before them. So no such state reads a list
+ * that all of these snapshots include. An older snapshot that stays still has the blobs that it names itself.
  */
 function dispensableLists(
   lists: readonly BlobList[],

@@ -208,8 +208,8 @@ export class S3Target implements Target {
 }
 
 /**
- * Rejects a truncated page that does not say where the listing continues. Taking it for the last one would hide snapshots,
- * and pruning deletes the contents to which no listed snapshot refers.
+ * Rejects a truncated page that does not say where the listing continues. Taking it for the last one would hide
+ * snapshots, and pruning deletes the contents to which no listed snapshot refers.
  */
 function checkedPage(page: ListObjectsV2CommandOutput, usedToken: string | undefined): ListObjectsV2CommandOutput {
   const { IsTruncated: isTruncated, NextContinuationToken: token } = page;

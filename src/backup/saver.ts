@@ -114,7 +114,10 @@ export class Saver {
     }
   }
 
-  /** Yields the lines of a change file. An object key with an unreadable version is left out, and so keeps its earlier lines. */
+  /**
+   * Yields the lines of a change file. An object key with an unreadable version is left out, and so keeps its earlier
+   * lines.
+   */
   async *saveChanges(changes: AsyncIterable<Listed>): AsyncGenerator<ChangeLine> {
     let group: ChangeLine[] | null = [];
     for await (const saved of this.saveMetadata(changes)) {

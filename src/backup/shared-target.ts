@@ -2,8 +2,8 @@ import type { Key } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 
 /**
- * Lets one process save changes while it prunes. The locks keep other processes out. Within this one, a round reserves each
- * content before it looks for it in the target, and pruning spares the reserved ones.
+ * Lets one process save changes while it prunes. The locks keep other processes out. Within this one, a round reserves
+ * each content before it looks for it in the target, and pruning spares the reserved ones.
  */
 export class SharedTarget {
   /** The paths of this process's locks, which don't exclude each other. */
@@ -27,8 +27,8 @@ export class SharedTarget {
   }
 
   /**
-   * Must not be called while contents wait for the file that names them, or during pruning, which does not read the files
-   * that were written after its start.
+   * Must not be called while contents wait for the file that names them, or during pruning, which does not read the
+   * files that were written after its start.
    */
   releaseAll(): void {
     this.reserved = new KeyTable();

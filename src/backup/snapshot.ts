@@ -16,8 +16,8 @@ function formatOf(header: Header | undefined): number {
 export const SNAPSHOTS = "snapshots/";
 
 /**
- * Declares the format of change files, and is no snapshot. Releases before 0.6 take it for one that they can't read, and
- * so refuse to prune. They would otherwise delete the contents that only change files name.
+ * Declares the format of change files, and is no snapshot. Releases before 0.6 take it for one that they can't read,
+ * and so refuse to prune. They would otherwise delete the contents that only change files name.
  */
 export const FORMAT_MARKER = `${SNAPSHOTS}continuous${EXTENSION}`;
 
@@ -44,7 +44,9 @@ export interface Header {
   readonly origin?: string | undefined;
   /** The last change file or blob list of `origin` at that time. */
   readonly originChanges?: string | undefined;
-  /** The cluster's first snapshot differed from `origin`, so it may be a test copy, and no operator has said otherwise. */
+  /**
+   * The cluster's first snapshot differed from `origin`, so it may be a test copy, and no operator has said otherwise.
+   */
   readonly diverged?: true | undefined;
   /** An earlier state that has changes which the cluster has lost, as when its disks were put back from a copy. */
   readonly rolledBackFrom?: { readonly snapshot: string; readonly time: string } | undefined;

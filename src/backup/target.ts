@@ -20,7 +20,9 @@ export interface Target {
   put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes?: number): Promise<void>;
   /** Resolves with null if there is no such file. The caller must read the result. */
   get(path: string): Promise<AsyncIterable<Uint8Array> | null>;
-  /** Returns the paths of all files in a folder and below, in any order. It may leave out those that sort up to `after`. */
+  /**
+   * Returns the paths of all files in a folder and below, in any order. It may leave out those that sort up to `after`.
+   */
   list(folder: string, after?: string): AsyncIterable<string>;
   /** Also resolves if there is no such file. */
   delete(path: string): Promise<void>;

@@ -5,7 +5,9 @@ type Sender = Pick<BlobBody, "chunks" | "close">;
 /** Opens the blob from a position, at any node. */
 export type OpenRest = (from: number, error: unknown) => Promise<Sender>;
 
-/** If the node that sends a large replica fails, another one sends the rest. `start`: the position of the first byte. */
+/**
+ * If the node that sends a large replica fails, another one sends the rest. `start`: the position of the first byte.
+ */
 export function continuedBody(body: BlobBody, start: number, openRest: OpenRest): BlobBody {
   const failover = new Failover(body, openRest);
   return {

@@ -142,8 +142,8 @@ export class Get {
   }
 
   /**
-   * The nodes that have failed during this download are asked last. A replica with a bad sector still opens at once, and may
-   * return the bytes before that sector. It would win against the others, only to hang again.
+   * The nodes that have failed during this download are asked last. A replica with a bad sector still opens at once,
+   * and may return the bytes before that sector. It would win against the others, only to hang again.
    */
   private restOpener(firstSender: ViewNode, key: Key, end: number): OpenRest {
     const senders = new Set([firstSender.uuid]);

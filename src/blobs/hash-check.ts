@@ -9,8 +9,8 @@ import { verify } from "../replica/verify.ts";
 
 /**
  * Sees to it that the key of a replicated upload is computed a second time before it is acknowledged. A wrong key would
- * later send every replica to quarantine. One receiver is enough for that. The others only have to notice damage on the way,
- * and compare the fingerprints that they compute anyway.
+ * later send every replica to quarantine. One receiver is enough for that. The others only have to notice damage on the
+ * way, and compare the fingerprints that they compute anyway.
  */
 export class HashCheck {
   private readonly upload: StagedUpload;
@@ -22,21 +22,27 @@ export class HashCheck {
     this.upload = upload;
   }
 
-  /** Returns what a receiver may compare, or undefined if it must hash. `expected`: the nodes that have a replica, or soon will. */
+  /**
+   * Returns what a receiver may compare, or undefined if it must hash. `expected`: the nodes that have a replica, or
+   * soon will.
+   */
   digestFor(receiver: ViewNode, expected: readonly ViewNode[]): string | undefined {
     const digest = expected.some((node) => this.hashing.has(node)) ? this.upload.fingerprintsDigest : undefined;
     (digest === undefined ? this.hashing : this.comparing).add(receiver);
     return digest;
   }
 
-  /** Whether the upload would be acknowledged on comparisons alone, because the hashing receiver is late or has failed. */
+  /**
+   * Whether the upload would be acknowledged on comparisons alone, because the hashing receiver is late or has failed.
+   */
   isMissing(holders: readonly ViewNode[]): boolean {
     return holders.some((node) => this.comparing.has(node)) && !holders.some((node) => this.hashing.has(node));
   }
 
   /**
    * Returns the nodes that may hold a replica whose key nobody has checked. Must be called after the last transfer. A
-   * transfer that has failed counts too, because its response may have been lost. `wasRefused`: a receiver found a mismatch.
+   * transfer that has failed counts too, because its response may have been lost. `wasRefused`: a receiver found a
+   * mismatch.
    */
   uncheckedNodes(holders: readonly ViewNode[], ownNode: ViewNode, wasRefused: boolean): ViewNode[] {
     if (this.hasPassedHere || holders.some((node) => this.hashing.has(node))) return [];

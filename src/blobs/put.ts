@@ -23,7 +23,9 @@ import { UploadOutcomes } from "./upload-outcomes.ts";
 export type Upload = ReceivedUpload & {
   /** For a check that must read the body of an object again. `blob`: the body with its footer. */
   readonly checkStaged?: (blob: BlobSource) => Promise<void>;
-  /** Bytes that the cluster has accepted before, as those of a copy or a backup: CASK_MAX_UPLOAD_SIZE does not apply. */
+  /**
+   * Bytes that the cluster has accepted before, as those of a copy or a backup: CASK_MAX_UPLOAD_SIZE does not apply.
+   */
   readonly isOfAnySize?: boolean;
   /** A copy has waited for memory before it opened its source, and must not wait again. */
   readonly isCopy?: boolean;

@@ -18,10 +18,10 @@ export interface UncheckedReplicasOptions {
 /**
  * Has the replicas hashed that an upload leaves behind if its `HashCheck` fails or never ends.
  *
- * Such a replica matches its fingerprints, which is all that a download checks, so it would be served even under a wrong key.
- * The uploading node must not delete it: its own disk or memory is in doubt, and the replica may be a good one from an earlier
- * upload. So each holder is asked to vouch, which makes it hash the replica and move a wrong one to quarantine. Its answer
- * does not matter. If the request fails, the holder's next scrub does the same.
+ * Such a replica matches its fingerprints, which is all that a download checks, so it would be served even under a
+ * wrong key. The uploading node must not delete it: its own disk or memory is in doubt, and the replica may be a good
+ * one from an earlier upload. So each holder is asked to vouch, which makes it hash the replica and move a wrong one to
+ * quarantine. Its answer does not matter. If the request fails, the holder's next scrub does the same.
  */
 export class UncheckedReplicas {
   private readonly options: UncheckedReplicasOptions;

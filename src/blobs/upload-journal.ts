@@ -31,8 +31,8 @@ export interface JournalSummary {
 export type JournalLine = { readonly keys: readonly Key[] } | JournalSummary;
 
 /**
- * The hashes of the standalone blobs that this node has acknowledged last, in a ring buffer. It records nothing until it is
- * first read, so it costs nothing in a cluster without a continuous backup.
+ * The hashes of the standalone blobs that this node has acknowledged last, in a ring buffer. It records nothing until
+ * it is first read, so it costs nothing in a cluster without a continuous backup.
  */
 export class UploadJournal {
   private readonly options: UploadJournalOptions;

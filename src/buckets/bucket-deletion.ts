@@ -1,20 +1,20 @@
 /**
  * Deletes a bucket only if it is empty, although other nodes may be storing objects in it.
  *
- * Looking for objects and then dropping the settings is not enough. An upload that is published in between is acknowledged,
- * and the bucket lives on with that object, but without its policy or its lock configuration. An upload must not pay a
- * round trip to prevent that, so the deletion does all the work:
+ * Looking for objects and then dropping the settings is not enough. An upload that is published in between is
+ * acknowledged, and the bucket lives on with that object, but without its policy or its lock configuration. An upload
+ * must not pay a round trip to prevent that, so the deletion does all the work:
  *
  * 1. It stores a *fence*. A node that has the fence publishes no upload in the bucket (`store/bucket-fence.ts`).
  * 2. It pushes the fence to every node, and then pulls from that node. Whatever the node has published before the fence
  *    arrives with that pull, and it publishes nothing afterwards.
- * 3. If the bucket is still empty, it drops the settings and records the deletion. That record goes on refusing the uploads
- *    that began without knowing it.
+ * 3. If the bucket is still empty, it drops the settings and records the deletion. That record goes on refusing the
+ *    uploads that began without knowing it.
  * 4. Either way, it removes the fence.
  *
- * A node that does not respond can't hold up the deletion, because that must work while a node is down. An upload on that
- * node can slip through, and so can all uploads if this node crashes before its deletion has left it. The bucket then keeps
- * its restrictions (`store/bucket-deletions.ts`).
+ * A node that does not respond can't hold up the deletion, because that must work while a node is down. An upload on
+ * that node can slip through, and so can all uploads if this node crashes before its deletion has left it. The bucket
+ * then keeps its restrictions (`store/bucket-deletions.ts`).
  */
 
 import { CaskError } from "../core/errors.ts";
@@ -37,7 +37,9 @@ export interface BucketDeletion {
   readonly abortUploads: (() => Promise<void>) | undefined;
 }
 
-/** Rejects with PRECONDITION_FAILED unless the bucket is empty, and with NOT_FOUND if another request has deleted it. */
+/**
+ * Rejects with PRECONDITION_FAILED unless the bucket is empty, and with NOT_FOUND if another request has deleted it.
+ */
 export async function deleteBucket(services: DeletionServices, deletion: BucketDeletion): Promise<void> {
   const { metastore, replicator, buckets, clock } = services;
   const { bucket, readers, abortUploads } = deletion;

@@ -64,7 +64,9 @@ export class BucketRequests {
     );
   }
 
-  /** Returns a setting that a download's headers depend on. If a peer has supplied the object, a peer supplies this too. */
+  /**
+   * Returns a setting that a download's headers depend on. If a peer has supplied the object, a peer supplies this too.
+   */
   async historySetting<Name extends "versioning" | "lifecycle">(
     bucket: string,
     name: Name,
@@ -105,7 +107,8 @@ export class BucketRequests {
       await replicator.write(NO_CHANGE);
       return false;
     }
-    // Of two requests that create the bucket at once, only one may succeed. The other would get a bucket without its lock.
+    // Of two requests that create the bucket at once, only one may succeed. The other would get a bucket without its
+    // lock.
     let isNew = false;
     const storeWith = async (fill: (batch: RecordBatch) => void) => {
       isNew = !buckets.exists(bucket) && (await createRecord(this.options, COMMON, bucket, fill));
@@ -131,8 +134,8 @@ export class BucketRequests {
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       if (changes.createdMs && !buckets.exists(bucket)) await buckets.deleted.addIfVanished(bucket);
       await buckets.set(bucket, changes, how);
-      // A conditional write that is still undecided counts as older than the new rules, and sends no notification. Wait for
-      // it, so that every write that takes effect after the response does send one.
+      // A conditional write that is still undecided counts as older than the new rules, and sends no notification. Wait
+      // for it, so that every write that takes effect after the response does send one.
       if (changes.eventRules) await this.options.events.decided();
     };
     // One at a time, because each change is checked against the other settings.
@@ -140,9 +143,9 @@ export class BucketRequests {
   }
 
   /**
-   * Must be called before objects of a deleted bucket are restored under the same bucket name. Applies the access restrictions
-   * of the deleted bucket, so that the objects don't become readable to more clients than before. If that changes an existing
-   * bucket, `checkChange` is called first, and may throw to refuse it.
+   * Must be called before objects of a deleted bucket are restored under the same bucket name. Applies the access
+   * restrictions of the deleted bucket, so that the objects don't become readable to more clients than before. If that
+   * changes an existing bucket, `checkChange` is called first, and may throw to refuse it.
    */
   async inherit(bucket: string, deleted: DeletedBucket, checkChange: () => void): Promise<void> {
     const { replicator, buckets } = this.options;

@@ -37,8 +37,8 @@ interface CacheEntry extends Outcome {
 }
 
 /**
- * Supplies the statements of bucket policies for authorization, and keeps them fresh. A node whose metadata is behind looks
- * objects up at its peers, so it must also ask them for the policies that protect those objects.
+ * Supplies the statements of bucket policies for authorization, and keeps them fresh. A node whose metadata is behind
+ * looks objects up at its peers, so it must also ask them for the policies that protect those objects.
  */
 export class BucketStatements {
   private readonly options: BucketStatementsOptions;
@@ -89,8 +89,8 @@ export class BucketStatements {
     const cached = this.cache.get(bucket) ?? { result: "failed", untilMs: Number.NEGATIVE_INFINITY, ofPeer: null };
     const isEnough = ({ result }: CacheEntry) =>
       result !== "failed" || (mayBeStale && replicator.provides("completeCopy"));
-    // A policy change does not wait for a node that is behind, so such a node asks again for each request. Only a failure
-    // is reused even then, because asking again at once would fail too.
+    // A policy change does not wait for a node that is behind, so such a node asks again for each request. Only a
+    // failure is reused even then, because asking again at once would fail too.
     const isReusable = cached.result === "failed" || (replicator.provides("localSettings") && !cached.ofPeer);
     if (clock.nowMs() < cached.untilMs && isReusable && isEnough(cached)) return undefined;
     return this.answerFor(bucket, cached).then((answer) => {
@@ -103,8 +103,8 @@ export class BucketStatements {
   }
 
   /**
-   * Concurrent requests share one question. But a peer may have answered the running one before this request began, and the
-   * policy may have changed in between. So after an answer from a peer, the request waits for the next question.
+   * Concurrent requests share one question. But a peer may have answered the running one before this request began, and
+   * the policy may have changed in between. So after an answer from a peer, the request waits for the next question.
    */
   private async answerFor(bucket: string, cached: CacheEntry): Promise<CacheEntry> {
     if (!cached.pending) return this.ask(bucket, cached);

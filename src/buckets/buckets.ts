@@ -48,7 +48,9 @@ export interface SetOptions {
   readonly yields?: boolean;
   /** The settings from which the changes were derived. The write is refused if it would undo a change since then. */
   readonly basedOn?: BucketSettings;
-  /** Refuses the write with NOT_FOUND instead of creating the bucket, which may have been deleted during the request. */
+  /**
+   * Refuses the write with NOT_FOUND instead of creating the bucket, which may have been deleted during the request.
+   */
   readonly mustExist?: boolean;
   /** Stores the records instead of `Records.atomically`. */
   readonly storeWith?: (fill: (batch: RecordBatch) => void) => Promise<void>;
@@ -209,7 +211,9 @@ export class Buckets {
     return this.stored(bucket).corrupt.length === 0;
   }
 
-  /** Throws DONT_KNOW if a setting is corrupt. For callers that must not act on the substitutes that `settings` returns. */
+  /**
+   * Throws DONT_KNOW if a setting is corrupt. For callers that must not act on the substitutes that `settings` returns.
+   */
   assertIntact(bucket: string): void {
     const [kind] = this.stored(bucket).corrupt;
     if (kind) throw corruptRecord(kind.prefix + bucket);
@@ -315,7 +319,9 @@ export class Buckets {
     return this.stored(bucket);
   }
 
-  /** Unfetched settings read as their defaults. Requests pass the read barrier, or ask a peer, before they rely on that. */
+  /**
+   * Unfetched settings read as their defaults. Requests pass the read barrier, or ask a peer, before they rely on that.
+   */
   private read(bucket: string): StoredSettings {
     const { records } = this.metastore;
     const common = records.get(COMMON, bucket);
@@ -343,8 +349,8 @@ export class Buckets {
   }
 
   /**
-   * Stores the restrictions of outlived deletions as ordinary settings. Nodes of older releases know only those, and so does a
-   * node that is behind and asks a peer. The caller must have every acknowledged change.
+   * Stores the restrictions of outlived deletions as ordinary settings. Nodes of older releases know only those, and so
+   * does a node that is behind and asks a peer. The caller must have every acknowledged change.
    */
   async takeOverOutlived(): Promise<void> {
     for (const bucket of this.deleted.outlivedNames()) {

@@ -66,7 +66,8 @@ export class DeletedBuckets {
     const storedMs =
       version.publication.restoreReadingsMs?.[0] ?? (version.id < idAt(1) ? version.publication.atMs : 0);
     const follows = version.kind === "object" ? version.details.follows : undefined;
-    // If the bucket has outlived the deletion, it has the restrictions, and the versions that have missed it are its own.
+    // If the bucket has outlived the deletion, it has the restrictions, and the versions that have missed it are its
+    // own.
     const wasOutlived = (id: string) =>
       this.metastore.records.get(MARKS, markKeyOf(version.bucket, id)).state === "present";
     const wasStoredBefore = ({ id }: DeletedBucket) =>
@@ -85,7 +86,10 @@ export class DeletedBuckets {
     return record.state === "present" ? record.value.buckets.at(-1)?.id : undefined;
   }
 
-  /** Like `lastId`, but tells "" for a bucket that was never deleted from undefined for one of which nothing can be said. */
+  /**
+   * Like `lastId`, but tells "" for a bucket that was never deleted from undefined for one of which nothing can be
+   * said.
+   */
   followed(bucket: string): string | undefined {
     if (isInternal({ bucket }) || this.read(bucket).state === "unknown") return undefined;
     return this.lastId(bucket) ?? "";
@@ -96,7 +100,10 @@ export class DeletedBuckets {
     if (follows !== undefined) batch.put(SETTINGS_CHANGES, name, { follows });
   }
 
-  /** Returns the deletions that an object or a setting has outlived, unless the bucket has taken over their restrictions since. */
+  /**
+   * Returns the deletions that an object or a setting has outlived, unless the bucket has taken over their restrictions
+   * since.
+   */
   outlived(name: string): readonly DeletedBucket[] {
     const record = this.read(name);
     const readMark = (id: string) => this.metastore.records.get(MARKS, markKeyOf(name, id));
@@ -114,7 +121,10 @@ export class DeletedBuckets {
     batch.put(MARKS, markKeyOf(name, this.lastId(name) as string), { follows: "", isTakenOver: "true" });
   }
 
-  /** A question for a peer. Its result is true if that peer knows the same last deletion as this node, and otherwise null. */
+  /**
+   * A question for a peer. Its result is true if that peer knows the same last deletion as this node, and otherwise
+   * null.
+   */
   comparison(name: string) {
     const ownId = this.lastId(name);
     return recordQuestion(DELETED, name, (record) => record?.buckets.at(-1)?.id === ownId || null);

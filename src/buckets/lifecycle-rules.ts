@@ -32,7 +32,9 @@ export interface LifecycleRule extends RuleFilter {
   readonly dateMs?: number | undefined;
   /** S3's `ExpiredObjectDeleteMarker`: removes a delete marker that is its object's only version. */
   readonly endsMarkers?: boolean | undefined;
-  /** Versions are deleted this many days after becoming noncurrent, except for the newest `oldKeptCount`. 0: at once. */
+  /**
+   * Versions are deleted this many days after becoming noncurrent, except for the newest `oldKeptCount`. 0: at once.
+   */
   readonly oldDays?: number | undefined;
   readonly oldKeptCount?: number | undefined;
   /** Incomplete multipart uploads are aborted this many days after they began. */

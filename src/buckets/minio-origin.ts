@@ -5,7 +5,9 @@ const ORIGIN = collection("taken-over-from-minio", {});
 
 /** Whether the cluster's data comes from a MinIO volume, so that its applications expect MinIO's behaviour. */
 export class MinioOrigin {
-  /** Whether this node's drive has the state file of a takeover. Unlike the record, it survives a loss of the metadata. */
+  /**
+   * Whether this node's drive has the state file of a takeover. Unlike the record, it survives a loss of the metadata.
+   */
   isOnDrive = false;
   private readonly metastore: MetadataStore;
   private readonly cached: () => { readonly isSet: boolean };

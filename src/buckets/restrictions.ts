@@ -1,4 +1,6 @@
-/** Combines the access settings of two buckets, for objects that move from a deleted or saved one into the present one. */
+/**
+ * Combines the access settings of two buckets, for objects that move from a deleted or saved one into the present one.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";

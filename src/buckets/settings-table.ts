@@ -22,7 +22,10 @@ interface Setting<Value> {
   readonly record: string;
   /** The valid values. This gives the setting its type, and checks it when it is restored from a backup. */
   readonly schema: v.GenericSchema<unknown, Value>;
-  /** A stored value of another shape is corrupt. This is looser than `schema`, because a later release may have written it. */
+  /**
+   * A stored value of another shape is corrupt. This is looser than `schema`, because a later release may have written
+   * it.
+   */
   readonly storedShape: v.GenericSchema;
   /** The value that applies while the record is corrupt. It must neither grant nor delete anything. */
   readonly ifCorrupt: NoInfer<Value> | undefined;
@@ -186,7 +189,9 @@ export const SETTINGS_TABLE = {
     ifCorrupt: undefined,
     ifNotInBackup: "keep",
   }),
-  /** Bucket notification rules, at least one. Their record also tracks the backlog, so `Buckets` writes it separately. */
+  /**
+   * Bucket notification rules, at least one. Their record also tracks the backlog, so `Buckets` writes it separately.
+   */
   eventRules: optional({
     record: EVENT_RULES.prefix,
     schema: listOf(EVENT_RULE, 100),

@@ -24,7 +24,9 @@ export function blocksPolicies({ publicAccessBlock }: BucketSettings): string | 
   return publicAccessBlock?.BlockPublicPolicy ? "the bucket allows no public policies (BlockPublicPolicy)" : null;
 }
 
-/** The prefixes of the objects that everybody may read, unless they have an ACL, and of those that everybody may list. */
+/**
+ * The prefixes of the objects that everybody may read, unless they have an ACL, and of those that everybody may list.
+ */
 function publicParts(settings: BucketSettings): Record<"files" | "lists", readonly string[]> {
   const { acl, publicPrefixes, publicLists = [], publicAccessBlock } = settings;
   const byPolicy = publicAccessBlock?.RestrictPublicBuckets

@@ -159,7 +159,9 @@ async function showSnapshots(terminal: Terminal, target: Target): Promise<void> 
   await terminal.result({}, table([["SNAPSHOT", "CLUSTER", "FILES", "SIZE", "BLOBS", "", "", ""], ...rows]));
 }
 
-/** Returns until when each snapshot has changes, by its name. A blob list counts for the last snapshot that lacks it. */
+/**
+ * Returns until when each snapshot has changes, by its name. A blob list counts for the last snapshot that lacks it.
+ */
 async function timesOfLastChanges(
   target: Target,
   entries: readonly CatalogEntry[],

@@ -125,7 +125,9 @@ async function saveAndRemove(
   }
 }
 
-/** Prunes old snapshots. The backup itself has succeeded, so a refusal by the pruning rules is only printed as a note. */
+/**
+ * Prunes old snapshots. The backup itself has succeeded, so a refusal by the pruning rules is only printed as a note.
+ */
 async function removeSnapshots(terminal: Terminal, remove: () => Promise<RemovalResult>): Promise<void> {
   try {
     const { kept, snapshots, contents } = await remove();

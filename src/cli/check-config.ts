@@ -83,8 +83,8 @@ function isProtected({ CASK_ACCESS_KEYS: keys }: Config): boolean {
 }
 
 /**
- * Returns each setting with its value and source. The source is `labels.operator` for a value that the operator has set,
- * and `labels.command` for one that the command has added, unless `origins` names a more exact source.
+ * Returns each setting with its value and source. The source is `labels.operator` for a value that the operator has
+ * set, and `labels.command` for one that the command has added, unless `origins` names a more exact source.
  */
 function rowsOf(
   { config, env, origins = {} }: ResolvedSettings,

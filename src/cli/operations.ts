@@ -88,8 +88,8 @@ function describeSpace(space: ClusterSpace): string[] {
 }
 
 /**
- * Waits until all nodes run, have looked at their storage, and have the replicas of everything that was acknowledged before. The
- * next one may then stop, or lose its drive. Returns false after the timeout.
+ * Waits until all nodes run, have looked at their storage, and have the replicas of everything that was acknowledged
+ * before. The next one may then stop, or lose its drive. Returns false after the timeout.
  */
 export async function waitForRecovery(cask: Cask, terminal: Terminal, timeout: string): Promise<boolean> {
   const clock = new SystemClock();

@@ -22,7 +22,10 @@ export async function run(argv: readonly string[]): Promise<void> {
   }
 }
 
-/** The variable may come from a server's settings, and name a file that this user can't read and this command does not need. */
+/**
+ * The variable may come from a server's settings, and name a file that this user can't read and this command does not
+ * need.
+ */
 function trustAuthorities(argv: readonly string[]): void {
   const env = environment();
   const servers = [...argv, ...serversIn(env)];

@@ -11,7 +11,10 @@ const NO_SPACE_ADVICE =
   "the disk has less free space than CASK_KEEP_FREE, so the nodes refuse uploads. Free some space, or press Ctrl-C and " +
   "repeat the command with CASK_KEEP_FREE=10MiB in front of it";
 
-/** Stores a sample on the first node, and fetches it from the second. A failure is only reported, because the nodes still run. */
+/**
+ * Stores a sample on the first node, and fetches it from the second. A failure is only reported, because the nodes
+ * still run.
+ */
 export async function trySample(terminal: Terminal, urls: readonly string[]): Promise<void> {
   const [first, other = first] = urls as [string, string?];
   try {

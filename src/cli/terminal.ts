@@ -35,7 +35,9 @@ export class Terminal {
     return /^y(es)?$/i.test(value.trim());
   }
 
-  /** Returns a function that reports every few seconds which object key a search has reached. A quick one stays silent. */
+  /**
+   * Returns a function that reports every few seconds which object key a search has reached. A quick one stays silent.
+   */
   searchProgress(wanted: string, clock: Pick<Clock, "nowMs"> = new SystemClock()): (name: string) => void {
     let lastMs = clock.nowMs();
     return (name) => {

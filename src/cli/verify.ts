@@ -17,7 +17,9 @@ export interface VerifyOptions {
   readonly recover?: boolean | undefined;
 }
 
-/** Lets a node read all versions and blobs. Prints those that are damaged, unknown or recovered, and then the totals. */
+/**
+ * Lets a node read all versions and blobs. Prints those that are damaged, unknown or recovered, and then the totals.
+ */
 export async function verify(cask: Cask, terminal: Terminal, { place = "", recover }: VerifyOptions): Promise<void> {
   const { clock } = cask.requests;
   const path = `${pathTo("verify")}?${new URLSearchParams({ place })}`;

@@ -146,7 +146,9 @@ function reasonOf(cause: unknown): string {
   return "its certificate is from an unknown authority. Put the path of the authority's certificate into NODE_EXTRA_CA_CERTS";
 }
 
-/** Browsers report a refusal by CORS like a broken connection. A request whose answer nobody reads shows which it was. */
+/**
+ * Browsers report a refusal by CORS like a broken connection. A request whose answer nobody reads shows which it was.
+ */
 async function corsAdvice(node: string, signal: AbortSignal): Promise<string> {
   const { location } = globalThis as { location?: { origin: string; hostname: string } };
   if (!location || new URL(node).origin === location.origin) return "";

@@ -23,8 +23,9 @@ import { OtherClusters } from "./other-cluster.ts";
 import { Placements } from "./placements.ts";
 
 /**
- * A new member is saved before it is used, because a 404 needs the answer of every member that ever got a replica. After
- * this time it is used anyway, and saved with the next change: one full or hanging disk must not split the cluster.
+ * A new member is saved before it is used, because a 404 needs the answer of every member that ever got a replica.
+ * After this time it is used anyway, and saved with the next change: one full or hanging disk must not split the
+ * cluster.
  */
 export const REMEMBER_TIMEOUT_MS = 500;
 
@@ -175,7 +176,9 @@ export class Cluster {
     return this.isEverywhere ? this.membership.all().length + 1 : this.announced.maxReplication;
   }
 
-  /** The extra replica that the default of CASK_MAX_REPLICATION tolerates gives way when this node's space runs short. */
+  /**
+   * The extra replica that the default of CASK_MAX_REPLICATION tolerates gives way when this node's space runs short.
+   */
   private get keptReplicas(): number {
     const isFixed = this.isEverywhere || this.options.settings.maxReplication !== undefined;
     const hasRoom = !isShortOf("extra-replica", this.options.state().shortage);

@@ -1,6 +1,7 @@
 /**
- * A node that was refused as a duplicate leaves a marker file in its state folder, and does not start while that exists.
- * Otherwise a copy that is restarted automatically would take the original's place at the original's next reboot.
+ * A node that was refused as a duplicate leaves a marker file in its state folder, and does not start while that
+ * exists. Otherwise a copy that is restarted automatically would take the original's place at the original's next
+ * reboot.
  */
 import { existsSync } from "node:fs";
 import path from "node:path";

@@ -4,8 +4,8 @@
  */
 
 /**
- * No host has a name in this domain (RFC 6761). The address itself must be made unusable, because nodes pass their members'
- * addresses on, also to older versions.
+ * No host has a name in this domain (RFC 6761). The address itself must be made unusable, because nodes pass their
+ * members' addresses on, also to older versions.
  */
 const FORMER_DOMAIN = ".invalid";
 

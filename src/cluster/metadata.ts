@@ -31,7 +31,9 @@ const SHORT_NAMES = {
 
 const NAMES = Object.entries(SHORT_NAMES) as ReadonlyArray<[keyof typeof SHORT_NAMES, string]>;
 
-/** Version 0.6 would take the shortage "metadata" for none, so it is sent as the worst one that it knows, with a flag. */
+/**
+ * Version 0.6 would take the shortage "metadata" for none, so it is sent as the worst one that it knows, with a flag.
+ */
 const METADATA_SHORTAGE = { g: "rescue", w: 1 };
 
 /** Free space is rounded to this unit, because each change is broadcast. */

@@ -94,7 +94,9 @@ export class SlowPeers {
   }
 }
 
-/** When most of the nodes had answered, from two failure domains. The drives of one machine set no standard for others. */
+/**
+ * When most of the nodes had answered, from two failure domains. The drives of one machine set no standard for others.
+ */
 function timeOfMajority(timings: readonly Timing[]): number {
   const inOrder = timings.toSorted((a, b) => a.tookMs - b.tookMs);
   const domains = inOrder.map(({ node }) => failureDomainOf(node));

@@ -23,8 +23,9 @@ export function mistakeIn(target: string): string | null {
 }
 
 /**
- * Throws if CASK_BACKUP has a mistyped target, unless that holds a backup. Only a request shows whether a bucket does, so
- * its prefix is checked before the first snapshot. A swallowed endpoint can't wait, because that request would go to Amazon.
+ * Throws if CASK_BACKUP has a mistyped target, unless that holds a backup. Only a request shows whether a bucket does,
+ * so its prefix is checked before the first snapshot. A swallowed endpoint can't wait, because that request would go to
+ * Amazon.
  */
 export function checkSpelling(target: string): void {
   const mistake = mistakeIn(target);

@@ -1,4 +1,6 @@
-/** The certificate authorities that all outgoing connections trust: those of Node.js, of the system, and of CASK_SSL_CA. */
+/**
+ * The certificate authorities that all outgoing connections trust: those of Node.js, of the system, and of CASK_SSL_CA.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import { authoritiesIn } from "./authorities.ts";
@@ -23,8 +25,9 @@ function distinct(certificates: readonly string[]): string[] {
 }
 
 /**
- * Makes these authorities the default of this process, so that no client, not even one inside a library, needs an option.
- * Node.js can do that from 22.19 and 24.5 on. For the versions before, connections to nodes and webhooks also get the list.
+ * Makes these authorities the default of this process, so that no client, not even one inside a library, needs an
+ * option. Node.js can do that from 22.19 and 24.5 on. For the versions before, connections to nodes and webhooks also
+ * get the list.
  */
 export function trustEverywhere(authorities: readonly string[]): void {
   if (isDeepStrictEqual(authorities, applied)) return;
@@ -32,7 +35,10 @@ export function trustEverywhere(authorities: readonly string[]): void {
   applied = authorities;
 }
 
-/** Must be called when a process starts. Reading all authorities takes time and memory, so it needs a reason among `settings`. */
+/**
+ * Must be called when a process starts. Reading all authorities takes time and memory, so it needs a reason among
+ * `settings`.
+ */
 export function establishTrust(place: string | undefined, settings: Iterable<string | undefined>): void {
   const mayUseTls = place !== undefined || [...settings].some((text = "") => LEADS_TO_TLS.test(text.trim()));
   if (mayUseTls) trustEverywhere(trustedAuthorities(place));

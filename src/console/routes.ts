@@ -97,7 +97,10 @@ async function logIn(context: ConsoleContext, req: Request, res: Response): Prom
   sendPage(context, res, loginPage(next, "The access key or its secret is wrong.", name));
 }
 
-/** With `?replace`, accepts only the credentials of `assets/account.js`, so that the browser keeps these instead of a key. */
+/**
+ * With `?replace`, accepts only the credentials of `assets/account.js`, so that the browser keeps these instead of a
+ * key.
+ */
 function logOut(context: ConsoleContext, req: Request, res: Response): void {
   const hasLogin = loginCookie(req) !== undefined;
   res.setHeader("set-cookie", [context.sessions.forget(), forgetLogin(req)]);

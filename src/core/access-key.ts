@@ -20,7 +20,9 @@ export interface AccessKey extends Rights {
   /** Made by `mc admin`. Scripts give several users one password, so it is no bearer token. */
   readonly isUser?: true | undefined;
   readonly account?: ServiceAccount | undefined;
-  /** Only for a web identity: the claims that its policies referred to when it logged in. Empty if the token lacked one. */
+  /**
+   * Only for a web identity: the claims that its policies referred to when it logged in. Empty if the token lacked one.
+   */
   readonly claims?: Readonly<Record<string, string>> | undefined;
 }
 

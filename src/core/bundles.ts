@@ -1,6 +1,6 @@
 /**
- * Loads a bundle with its compile cache, which holds V8's bytecode. Only the build writes that file, and it lies beside the
- * bundle. So a process needs no writable folder, and whoever could plant a cache could also change the code.
+ * Loads a bundle with its compile cache, which holds V8's bytecode. Only the build writes that file, and it lies beside
+ * the bundle. So a process needs no writable folder, and whoever could plant a cache could also change the code.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -25,8 +25,8 @@ export async function loadProgram<Exports>(program: MainProgram): Promise<Export
 }
 
 /**
- * V8 compiles a function at its first call, so this loads the program before it saves the bytecode. A program may export
- * `preload` to add modules that it imports later in most starts.
+ * V8 compiles a function at its first call, so this loads the program before it saves the bytecode. A program may
+ * export `preload` to add modules that it imports later in most starts.
  */
 export async function writeCompileCache(program: MainProgram): Promise<void> {
   const path = fileURLToPath(programModule(program).href);

@@ -41,7 +41,9 @@ export class ByteReader {
       : Buffer.concat(parts);
   }
 
-  /** Waits for the end of a response, so that its connection can be reused. The bytes are complete even if that fails. */
+  /**
+   * Waits for the end of a response, so that its connection can be reused. The bytes are complete even if that fails.
+   */
   async finish(): Promise<void> {
     await this.chunks.next().catch(() => undefined);
   }

@@ -8,7 +8,10 @@ export function typeOf(name: string): string | null {
   return type?.startsWith("text/") ? `${type}; charset=utf-8` : type;
 }
 
-/** The type that the S3 API reports for an object without one. Tools that mount buckets recognize a directory marker by its type. */
+/**
+ * The type that the S3 API reports for an object without one. Tools that mount buckets recognize a directory marker by
+ * its type.
+ */
 export function defaultContentType(name: string): string {
   return name.endsWith("/") ? "application/x-directory" : (typeOf(name) ?? "binary/octet-stream");
 }

@@ -14,7 +14,9 @@ export const WHOLE_BLOB_MAX_BYTES = MIB + 64 * KIB;
 export const CACHED_UPLOAD_MAX_BYTES = 64 * KIB;
 /** Size of one disk read. Each slow reader of a large blob holds one such buffer. */
 export const READ_CHUNK_BYTES = 64 * KIB;
-/** A large blob is verified in blocks of this size, after a first one of READ_CHUNK_BYTES. Part of the stored format. */
+/**
+ * A large blob is verified in blocks of this size, after a first one of READ_CHUNK_BYTES. Part of the stored format.
+ */
 export const READ_BLOCK_BYTES = 256 * KIB;
 /** Readers of large blobs use buffers of this size while their total is within the memory budget. */
 export const READ_LARGE_CHUNK_BYTES = MIB;
@@ -37,7 +39,10 @@ export const PEER_STALL_TIMEOUT_MS = 3_000;
 export const PEER_SYNC_MIN_BYTES_PER_MS = 20_000;
 /** If a peer has not begun to answer a GET after this time, the next one is asked too. */
 export const GET_HEDGE_MS = 250;
-/** A job of a send thread that takes longer is recalled. The main thread then finds out whether the disk is slow or hangs. */
+/**
+ * A job of a send thread that takes longer is recalled. The main thread then finds out whether the disk is slow or
+ * hangs.
+ */
 export const SEND_JOB_TIMEOUT_MS = 500;
 /** Time limit for the local disk. A GET asks other nodes earlier. */
 export const LOCAL_READ_TIMEOUT_MS = 5_000;

@@ -3,7 +3,10 @@ import { readFileSync } from "node:fs";
 export interface MountEntry {
   /** The file system, such as `ext4` or `fuse.sshfs`. */
   readonly type: string;
-  /** How many folders below the top of its file system, or of its Btrfs subvolume, the mount begins. It is 0 except for a bind mount. */
+  /**
+   * How many folders below the top of its file system, or of its Btrfs subvolume, the mount begins. It is 0 except for
+   * a bind mount.
+   */
   readonly bindDepth: number;
 }
 

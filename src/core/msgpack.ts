@@ -1,6 +1,6 @@
 /**
- * Decodes MessagePack one token at a time, for gossip and for MinIO's files. The usual libraries allocate arrays by their
- * announced length and nest without limit, so a small input could use up the memory.
+ * Decodes MessagePack one token at a time, for gossip and for MinIO's files. The usual libraries allocate arrays by
+ * their announced length and nest without limit, so a small input could use up the memory.
  */
 
 /** `bytes` stands for strings too, because Go's encoders use both formats for either. */

@@ -1,12 +1,14 @@
 /**
- * Finds cask's own files, whether it runs from `src/` or from `dist/`. Other code must not use `import.meta` for that: in a
- * bundle, all modules have the bundle's URL. This one works there too, because the bundles lie at the same depth.
+ * Finds cask's own files, whether it runs from `src/` or from `dist/`. Other code must not use `import.meta` for that:
+ * in a bundle, all modules have the bundle's URL. This one works there too, because the bundles lie at the same depth.
  */
 const ROOT = new URL("../", import.meta.url);
 
 export const RUNS_FROM_SOURCE = import.meta.url.endsWith(".ts");
 
-/** What `main.ts` and the CLI load. The build makes a bundle of each and loads it once, so loading must start nothing. */
+/**
+ * What `main.ts` and the CLI load. The build makes a bundle of each and loads it once, so loading must start nothing.
+ */
 export const MAIN_PROGRAMS = ["node/plain-node", "cli/server", "cli/run", "cli/mc/main"] as const;
 
 /** What threads and child processes run. The build makes a bundle of each. */

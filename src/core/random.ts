@@ -9,7 +9,9 @@ export interface Random {
   hex(bytes: number): string;
 }
 
-/** Random bytes are fetched in advance, because asking the system for this many takes no longer than asking for a few. */
+/**
+ * Random bytes are fetched in advance, because asking the system for this many takes no longer than asking for a few.
+ */
 const STOCK_BYTES = 1_024;
 
 export class SystemRandom implements Random {

@@ -19,8 +19,8 @@ export interface Origin {
 }
 
 /**
- * Looks up positions in a source map (ECMA-426), and keeps its lines encoded. The `SourceMap` of Node.js keeps an array for
- * each segment, which for a bundle takes more memory than a small container has to spare.
+ * Looks up positions in a source map (ECMA-426), and keeps its lines encoded. The `SourceMap` of Node.js keeps an array
+ * for each segment, which for a bundle takes more memory than a small container has to spare.
  */
 export class CompactSourceMap {
   private readonly sources: readonly string[];

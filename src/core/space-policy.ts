@@ -124,8 +124,8 @@ export function reserveForAllUploads(volume: VolumeSize): number {
 }
 
 /**
- * The space that rebalancing leaves for uploads: a tenth of the volume. It is capped in proportion to CASK_KEEP_FREE, so
- * that operators can lower it where cask shares a large disk with other data.
+ * The space that rebalancing leaves for uploads: a tenth of the volume. It is capped in proportion to CASK_KEEP_FREE,
+ * so that operators can lower it where cask shares a large disk with other data.
  */
 export function headroomOf({ totalBytes, keepFreeBytes }: VolumeSize): number {
   const usableBytes = Math.max(0, totalBytes - keepFreeBytes);

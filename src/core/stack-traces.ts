@@ -9,7 +9,9 @@ const FRAME = /^( +at (?:async )?(?:[^(\n]*\()?)((?:file:\/\/)?\/.+\.c?js):(\d+)
 
 const maps = new Map<string, CompactSourceMap>();
 
-/** Rewrites the frames of compiled files to their TypeScript sources. Leaves frames without a readable map as they are. */
+/**
+ * Rewrites the frames of compiled files to their TypeScript sources. Leaves frames without a readable map as they are.
+ */
 export function withSourceLines(stack: string): string {
   return stack.replace(FRAME, (frame, start: string, place: string, line: string, column: string) => {
     try {

@@ -5,7 +5,10 @@ import { existsSync, readdirSync } from "node:fs";
 const BTRFS_MAGIC = 0x9123683e;
 const SYSFS = "/sys/fs/btrfs";
 
-/** The unit of the block counts. On FUSE, `bsize` may be a far larger transfer size, but older Node.js reports only that. */
+/**
+ * The unit of the block counts. On FUSE, `bsize` may be a far larger transfer size, but older Node.js reports only
+ * that.
+ */
 export function blockBytesOf({ bsize, frsize }: { readonly bsize: number; readonly frsize?: number }): number {
   return frsize || bsize;
 }
@@ -15,8 +18,8 @@ export function isBtrfs({ type }: { readonly type: number }): boolean {
 }
 
 /**
- * False if no Btrfs volume of this machine has quotas, which `statfs` does not reflect. Linux lists them since 5.9, and has
- * the link `bdi` since the same release, so a volume without that link may have them too.
+ * False if no Btrfs volume of this machine has quotas, which `statfs` does not reflect. Linux lists them since 5.9, and
+ * has the link `bdi` since the same release, so a volume without that link may have them too.
  */
 export function mayHaveBtrfsQuotas(): boolean {
   try {

@@ -1,7 +1,7 @@
 /**
- * Decodes what people have saved in an editor. UTF-8 and UTF-16 can be recognized. A code page such as Windows-1252 can't
- * be told from the others, and a decoder silently turns each of its umlauts into U+FFFD. A policy would then be accepted,
- * but its Deny would name a prefix that no object has. So documents in any other encoding are refused.
+ * Decodes what people have saved in an editor. UTF-8 and UTF-16 can be recognized. A code page such as Windows-1252
+ * can't be told from the others, and a decoder silently turns each of its umlauts into U+FFFD. A policy would then be
+ * accepted, but its Deny would name a prefix that no object has. So documents in any other encoding are refused.
  */
 import { isUtf8 } from "node:buffer";
 import { CaskError } from "./errors.ts";
@@ -9,7 +9,10 @@ import { CaskError } from "./errors.ts";
 const REPLACEMENT_CHARACTER = "\ufffd";
 const PERCENT_ESCAPES = /(?:%[0-9a-f]{2})+/gi;
 
-/** Returns the text without a byte order mark. Throws BAD_REQUEST unless it is UTF-8 or UTF-16. `name` is for that error. */
+/**
+ * Returns the text without a byte order mark. Throws BAD_REQUEST unless it is UTF-8 or UTF-16. `name` is for that
+ * error.
+ */
 export function decodeDocument(bytes: Uint8Array, name = "the request body"): string {
   const encoding = encodingOf(bytes);
   let text: string;
@@ -32,8 +35,9 @@ export function parseForm(body: string): URLSearchParams {
 }
 
 /**
- * Like `decodeDocument`, but it replaces invalid bytes, and puts `\n` between lines. This is for settings and passwords. A
- * password that has always been misread in the same way still opens its backup, so it must not be refused or corrected.
+ * Like `decodeDocument`, but it replaces invalid bytes, and puts `\n` between lines. This is for settings and
+ * passwords. A password that has always been misread in the same way still opens its backup, so it must not be refused
+ * or corrected.
  */
 export function decodeLeniently(bytes: Uint8Array): string {
   return new TextDecoder(encodingOf(bytes)).decode(bytes).replace(/\r\n?/g, "\n");

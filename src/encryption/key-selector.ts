@@ -140,7 +140,9 @@ export class KeySelector {
     }));
   }
 
-  /** For a key that this node lacks, the count reads all rows that wait for garbage collection, so it is not repeated. */
+  /**
+   * For a key that this node lacks, the count reads all rows that wait for garbage collection, so it is not repeated.
+   */
   private neededKeys(): ReadonlyMap<string, number> {
     const { keyring, metastore, clock } = this.options;
     const nowMs = clock.wallMs();

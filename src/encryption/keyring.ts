@@ -150,7 +150,9 @@ export class Keyring {
     return { ...object, details: known };
   }
 
-  /** Like `reveal`, but throws DONT_KNOW for a missing key. A key declared lost passes, so its objects can be deleted. */
+  /**
+   * Like `reveal`, but throws DONT_KNOW for a missing key. A key declared lost passes, so its objects can be deleted.
+   */
   revealForListing<Entry extends Described>(object: Entry, customerKey?: Cipher): Entry {
     const id = object.details.encryption?.key ?? CUSTOMER_KEY;
     if (id !== CUSTOMER_KEY && !this.lost.includes(id)) this.master(id);

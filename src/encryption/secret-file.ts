@@ -1,4 +1,6 @@
-/** A file on a drive that holds secrets: in the clear without master keys, and otherwise encrypted with each of them. */
+/**
+ * A file on a drive that holds secrets: in the clear without master keys, and otherwise encrypted with each of them.
+ */
 import { mkdir, open, readFile } from "node:fs/promises";
 import path from "node:path";
 import { systemCode } from "../core/errors.ts";

@@ -6,7 +6,9 @@ export function parentOf({ account }: Pick<AccessKey, "account">, rows: readonly
   return account && rows.find(({ name, id }) => name === account.parent && id === account.parentId);
 }
 
-/** Gives each service account among the usable `keys` its parent's permissions, or drops it if the parent is unusable. */
+/**
+ * Gives each service account among the usable `keys` its parent's permissions, or drops it if the parent is unusable.
+ */
 export function withParents(
   keys: readonly AccessKey[],
   rows: readonly SealedKey[],

@@ -131,8 +131,8 @@ export class IamRecords {
   }
 
   /**
-   * Changes a key and its secret. `edit` gets the latest state, and runs again after a concurrent edit. The key keeps its
-   * id, so concurrent changes of its policies hold. Resolves with false if it was removed.
+   * Changes a key and its secret. `edit` gets the latest state, and runs again after a concurrent edit. The key keeps
+   * its id, so concurrent changes of its policies hold. Resolves with false if it was removed.
    */
   update({ id, name }: SealedKey, edit: (current: StoredKey) => KeyEdit): Promise<boolean> {
     return updateRecord(this.services, KEYS, name, (main, batch) => {

@@ -11,9 +11,9 @@ const ASK_TIMEOUT_MS = 2_000;
  * Knows which cluster secrets the other nodes can decrypt with.
  *
  * When the cluster secret changes, as it does when a single server grows, only the machines that ran with the former
- * secret can open the stored access keys, and they encrypt them again soon afterwards. A new machine may get the records
- * before that. A 403 would tell an application that its valid key is wrong, and SDKs do not retry it. So such a key is
- * unknown, until every other node has said that it can't open the key either.
+ * secret can open the stored access keys, and they encrypt them again soon afterwards. A new machine may get the
+ * records before that. A 403 would tell an application that its valid key is wrong, and SDKs do not retry it. So such a
+ * key is unknown, until every other node has said that it can't open the key either.
  */
 export class PeerSeals {
   private readonly view: () => ClusterView;

@@ -179,7 +179,10 @@ export class StoredKeys {
     return null;
   }
 
-  /** Like `assertIntact`, but also throws for an access key that only another node may be able to open (see `PeerSeals`). */
+  /**
+   * Like `assertIntact`, but also throws for an access key that only another node may be able to open (see
+   * `PeerSeals`).
+   */
   assertReadable(name?: string): void {
     this.assertIntact(name);
     const parent = name === undefined ? undefined : this.known.valid.get(name)?.account?.parent;
@@ -212,8 +215,9 @@ export class StoredKeys {
   /**
    * The HMAC keys of an access key's login cookies and share links: the first signs, and all verify.
    *
-   * Older releases sign with the bare secret, so it stays valid. But users may share a secret, so they sign with one that is
-   * bound to their name. Once a name has had another secret, only the bound one counts, so that revoked cookies stay revoked.
+   * Older releases sign with the bare secret, so it stays valid. But users may share a secret, so they sign with one
+   * that is bound to their name. Once a name has had another secret, only the bound one counts, so that revoked cookies
+   * stay revoked.
    */
   signingKeysOf({ name, secret, isUser }: AccessKey): readonly [string, ...string[]] {
     const row = this.known.valid.get(name);
@@ -290,8 +294,8 @@ export class StoredKeys {
   }
 
   /**
-   * Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. `check` runs on
-   * current records, while this node changes no other key or policy, and may throw to refuse the key.
+   * Makes a key, by default with a random secret. Rejects with PRECONDITION_FAILED if the name is in use. `check` runs
+   * on current records, while this node changes no other key or policy, and may throw to refuse the key.
    */
   async add(key: NewKey, secret?: string, check?: () => void): Promise<AccessKey> {
     const { random, metastore } = this.options;
@@ -301,7 +305,10 @@ export class StoredKeys {
     return made;
   }
 
-  /** Like `add`, for a key from a backup. `replaces` removes the stored key of that name, once the saved one is decrypted. */
+  /**
+   * Like `add`, for a key from a backup. `replaces` removes the stored key of that name, once the saved one is
+   * decrypted.
+   */
   async restore(row: SealedKey, { replaces = false } = {}): Promise<void> {
     const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
     if (secret === null) {
@@ -314,7 +321,9 @@ export class StoredKeys {
     return this.store(key, { createdMs: row.createdMs, needsPermissions: false });
   }
 
-  /** A backup identifies the parent of a service account by its creation time. This replaces that with its present id. */
+  /**
+   * A backup identifies the parent of a service account by its creation time. This replaces that with its present id.
+   */
   private async withPresentParent(saved: SealedKey): Promise<SealedKey> {
     const { account } = saved;
     if (!account?.parentId) return saved;

@@ -51,7 +51,10 @@ export class StoredPolicies {
     return this.textOf(name) !== undefined;
   }
 
-  /** A missing policy denies everything. It may have had a Deny, so leaving it out could let the key's other policies allow more. */
+  /**
+   * A missing policy denies everything. It may have had a Deny, so leaving it out could let the key's other policies
+   * allow more.
+   */
   statementsOf(name: string, principal = SOMEBODY): readonly Statement[] {
     const text = this.textOf(name);
     if (text === undefined) return [denyAll(`the missing policy ${name}`)];
@@ -102,7 +105,9 @@ export class StoredPolicies {
     });
   }
 
-  /** Like `remove`, but a policy that overrides a built-in one may stay attached. Its keys then have the built-in one. */
+  /**
+   * Like `remove`, but a policy that overrides a built-in one may stay attached. Its keys then have the built-in one.
+   */
   async removeOrRevert(name: string): Promise<void> {
     if (BUILT_IN.has(name)) await this.keys.change((rows) => rows.removeOverride(name));
     else await this.remove(name);
@@ -111,10 +116,11 @@ export class StoredPolicies {
   /**
    * Attaches or detaches policies. `only` attaches them and detaches all others.
    *
-   * Each attachment is a record of its own, so requests are authorised between two of these writes, and a crash can end the change
-   * there. A policy that allows much is often limited by another one with a Deny. So policies with a Deny are attached first and
-   * detached last, and nothing is detached before everything is attached. A policy that only allows is then never in effect without those
-   * that limit it. Policies that each have a Deny are in no particular order among themselves.
+   * Each attachment is a record of its own, so requests are authorised between two of these writes, and a crash can end
+   * the change there. A policy that allows much is often limited by another one with a Deny. So policies with a Deny
+   * are attached first and detached last, and nothing is detached before everything is attached. A policy that only
+   * allows is then never in effect without those that limit it. Policies that each have a Deny are in no particular
+   * order among themselves.
    */
   attach(key: string, names: readonly string[], how: AttachmentChange): Promise<void> {
     return this.keys.restrict(key, async (rows, row) => {
@@ -166,8 +172,9 @@ export class StoredPolicies {
   async restore(saved: SealedPolicy): Promise<void> {
     const { name } = saved;
     const text = this.open(saved);
-    // The check and the write are one change. Otherwise the older policy would replace one that this node stores in between.
-    // A policy that another node stores at the same moment can still lose, like any change that overlaps a restore.
+    // The check and the write are one change. Otherwise the older policy would replace one that this node stores in
+    // between. A policy that another node stores at the same moment can still lose, like any change that overlaps a
+    // restore.
     await this.keys.change(async (rows) => {
       const present = this.keys.policyTexts.get(name) ?? text;
       if (!isDeepStrictEqual(unmarked(present), unmarked(text)))

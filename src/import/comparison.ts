@@ -1,8 +1,9 @@
 /**
  * Ends a run: compares what applications see in the source and in cask.
  *
- * A server may leave entries out of one kind of listing and not say so, and the copy may have faults of its own. So this uses
- * nothing that the copy has listed. It reads both sides anew, and the source through another operation than the copy does.
+ * A server may leave entries out of one kind of listing and not say so, and the copy may have faults of its own. So
+ * this uses nothing that the copy has listed. It reads both sides anew, and the source through another operation than
+ * the copy does.
  */
 
 import { dueForCurrent } from "../buckets/lifecycle-rules.ts";
@@ -30,7 +31,10 @@ export interface CopiedBucket extends SourceBucket {
   readonly isSwitched: boolean;
 }
 
-/** Names the buckets that cask lacks. `isOfAll`: the operator has named none, so this includes those that are new in the source. */
+/**
+ * Names the buckets that cask lacks. `isOfAll`: the operator has named none, so this includes those that are new in the
+ * source.
+ */
 export async function compareBucketNames(
   run: Run,
   isOfAll: boolean,
@@ -101,7 +105,8 @@ async function compareObjects(run: Run, bucket: CopiedBucket, pair: ListingPair)
     const isDeleted = count < SHOWN_MAX_COUNT && (await isBelowDeleteMarker(run, bucket, object));
     if (!isDeleted && !(await isOverdue(run, bucket, object))) add(object.name, "only the source lists it");
   }
-  // Clients add their own objects to a switched bucket. The copy has named the imported ones that the source has deleted.
+  // Clients add their own objects to a switched bucket. The copy has named the imported ones that the source has
+  // deleted.
   if (!bucket.isSwitched) for (const name of pair.onlyInCask()) add(name, "only cask lists it");
   if (count > SHOWN_MAX_COUNT)
     run.print(`Differs: the bucket ${bucket.name}: ${formatCount(count - SHOWN_MAX_COUNT, "more object")}`);
@@ -115,7 +120,9 @@ async function isOverdue({ source, clock }: Run, bucket: CopiedBucket, object: D
   return due !== null && due.atMs <= clock.wallMs();
 }
 
-/** SeaweedFS goes on listing an object from before versioning after its deletion, but no application can download it. */
+/**
+ * SeaweedFS goes on listing an object from before versioning after its deletion, but no application can download it.
+ */
 async function isBelowDeleteMarker({ source }: Run, bucket: CopiedBucket, { name }: Difference): Promise<boolean> {
   if (!bucket.settings.versioning) return false;
   try {
@@ -138,7 +145,9 @@ async function compareDownloads(run: Run, bucket: CopiedBucket, pair: ListingPai
   }
 }
 
-/** A server may publish a bucket by a setting that S3 does not show, as SeaweedFS does with its identity `anonymous`. */
+/**
+ * A server may publish a bucket by a setting that S3 does not show, as SeaweedFS does with its identity `anonymous`.
+ */
 async function compareUnpublished(run: Run, { name }: CopiedBucket): Promise<void> {
   const listing = await answerToAnonymous(run.source, { path: name, query: { "max-keys": "1" } });
   // This also finds a public bucket that is still empty.

@@ -33,7 +33,10 @@ function nameMissing(run: Run, bucket: string, inventory: Inventory): Promise<vo
   });
 }
 
-/** Rejects unless the source confirms for each unlisted version that it is gone. A listing may lack entries and not say so. */
+/**
+ * Rejects unless the source confirms for each unlisted version that it is gone. A listing may lack entries and not say
+ * so.
+ */
 export function confirmDeletions(run: Run, bucket: SourceBucket, inventory: Inventory): Promise<void> {
   return forEachOf(byObject(inventory.surplus()), CONCURRENCY, async ({ versions }) => {
     for (const version of versions) {

@@ -1,9 +1,9 @@
 /**
  * Decides whether the source is the server of an earlier run, and a bucket the one that was imported under its name.
  *
- * An address and an access key prove neither: two servers from one template may be reached through the same tunnel, and a
- * server that has lost its disk starts empty. The proofs are MinIO's deployment id, a bucket's unchanged creation date, and
- * a version that both sides have with the same date, size and ETag. One proven bucket proves its server.
+ * An address and an access key prove neither: two servers from one template may be reached through the same tunnel, and
+ * a server that has lost its disk starts empty. The proofs are MinIO's deployment id, a bucket's unchanged creation
+ * date, and a version that both sides have with the same date, size and ETag. One proven bucket proves its server.
  */
 
 import type { Random } from "../core/random.ts";
@@ -25,9 +25,9 @@ type Sides = Pick<Run, "source" | "cask">;
 type Overlap = "a version" | "all keys" | "too little" | "nothing to compare";
 
 /**
- * Returns the id under which this run records its work. Unless it is a deployment id, `source.id` has only the address and
- * the account. A run continues an earlier id with these only on proof, and otherwise gets a new one. So all buckets with
- * one id come from one server, and a second server never proves itself by the buckets that it has brought.
+ * Returns the id under which this run records its work. Unless it is a deployment id, `source.id` has only the address
+ * and the account. A run continues an earlier id with these only on proof, and otherwise gets a new one. So all buckets
+ * with one id come from one server, and a second server never proves itself by the buckets that it has brought.
  */
 export async function provenIdOf(
   { source, cask }: Sides,
@@ -45,8 +45,8 @@ export async function provenIdOf(
 }
 
 /**
- * Whether the id or the creation date shows that an imported bucket is this source's. A script that sets up two servers may
- * create both buckets in the same second, so a date without milliseconds counts only at the same address.
+ * Whether the id or the creation date shows that an imported bucket is this source's. A script that sets up two servers
+ * may create both buckets in the same second, so a date without milliseconds counts only at the same address.
  */
 export function isOfSource(claimed: ClaimedBucket, source: Source): boolean {
   const isExactDate = claimed.createdMs !== null && claimed.createdMs % 1_000 !== 0;
@@ -56,8 +56,8 @@ export function isOfSource(claimed: ClaimedBucket, source: Source): boolean {
 }
 
 /**
- * Returns the source in the bucket's claim, if this source is to take its place. Rejects unless the bucket is the one that
- * cask has imported under this name.
+ * Returns the source in the bucket's claim, if this source is to take its place. Rejects unless the bucket is the one
+ * that cask has imported under this name.
  */
 export async function formerSourceOf(run: Run, bucket: SourceBucket): Promise<string | undefined> {
   const claimed = run.destination.claimedBuckets.find(({ name }) => name === bucket.name);
@@ -67,8 +67,8 @@ export async function formerSourceOf(run: Run, bucket: SourceBucket): Promise<st
 }
 
 /**
- * Whether a bucket that is not proven to be this source's may still be: it came from the same address and account, or from
- * the same server as one of this source's buckets. A claim of release 0.8 has only an address.
+ * Whether a bucket that is not proven to be this source's may still be: it came from the same address and account, or
+ * from the same server as one of this source's buckets. A claim of release 0.8 has only an address.
  */
 export function mayBeOfSource(claimed: ClaimedBucket, claims: readonly ClaimedBucket[], source: Source): boolean {
   const idsOf = (each: ClaimedBucket) => [each.source, each.firstSource];
@@ -80,7 +80,8 @@ export function mayBeOfSource(claimed: ClaimedBucket, claims: readonly ClaimedBu
 async function isRecognized(sides: Sides, bucket: SourceBucket, claimed: ClaimedBucket): Promise<boolean> {
   const { source } = sides;
   const hasRealDates = !source.isGateway && claimed.createdMs !== null && bucket.settings.createdMs !== null;
-  // Some providers give a bucket a new date when its policy changes, so at the same address a version may still prove it.
+  // Some providers give a bucket a new date when its policy changes, so at the same address a version may still prove
+  // it.
   if (!source.isGateway && !hasSameAddress(claimed, source) && !hasSameDate(claimed, source)) return false;
   switch (await overlapOf(sides, bucket)) {
     case "a version":
@@ -89,8 +90,8 @@ async function isRecognized(sides: Sides, bucket: SourceBucket, claimed: Claimed
       // An empty bucket has nothing to lose. But two real creation dates prove two buckets.
       return hasSameDate(claimed, source) || (!hasRealDates && hasSameAddress(claimed, source));
     case "all keys":
-      // Without creation dates, no proof is left once applications have overwritten every object. Such a bucket goes on,
-      // but under a new id, so it proves nothing about the others.
+      // Without creation dates, no proof is left once applications have overwritten every object. Such a bucket goes
+      // on, but under a new id, so it proves nothing about the others.
       return !hasRealDates && hasSameAccount(claimed, source);
     case "too little":
       return false;

@@ -1,4 +1,7 @@
-/** `cask import`: fills a running cask from a running S3 server. docs/decisions/147-import-without-events.md has the reasons. */
+/**
+ * `cask import`: fills a running cask from a running S3 server. docs/decisions/147-import-without-events.md has the
+ * reasons.
+ */
 
 import { CaskError, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";

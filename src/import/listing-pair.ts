@@ -13,7 +13,9 @@ const SCHEMA = `
   CREATE TABLE cask (name TEXT PRIMARY KEY, sizeBytes INTEGER, etag TEXT, modifiedMs INTEGER, isPublic INTEGER, folder TEXT) WITHOUT ROWID;
   BEGIN;`;
 
-/** Servers make up the ETags of folders. For a file that was written past a gateway, the date stands in for the ETag. */
+/**
+ * Servers make up the ETags of folders. For a file that was written past a gateway, the date stands in for the ETag.
+ */
 const HAS_SAME_CONTENT = `cask.sizeBytes = source.sizeBytes AND (source.sizeBytes = 0 OR cask.etag = source.etag
   OR (source.etag = '' AND cask.modifiedMs = source.modifiedMs))`;
 
@@ -60,8 +62,9 @@ export class ListingPair {
   }
 
   /**
-   * Of the objects that both sides have, returns one public and one private from each folder, the highest folders first.
-   * The marker of a folder is left out, because servers that store it as a directory have their own rules for it.
+   * Of the objects that both sides have, returns one public and one private from each folder, the highest folders
+   * first. The marker of a folder is left out, because servers that store it as a directory have their own rules for
+   * it.
    */
   sample(maxCount: number): Pick<CurrentObject, "name" | "isPublic">[] {
     const statement = this.db.prepare(`SELECT min(name) AS name, isPublic FROM cask JOIN source USING (name)

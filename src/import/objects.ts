@@ -114,7 +114,9 @@ export class ObjectImport {
     }
   }
 
-  /** Many failures in a row may be one damaged folder, after which intact objects follow. Rejects if the source is down. */
+  /**
+   * Many failures in a row may be one damaged folder, after which intact objects follow. Rejects if the source is down.
+   */
   private async assertSourceResponds({ failures }: Outcome): Promise<void> {
     const hasFailed = failures.some(({ error }) => error instanceof SourceError && error.isTemporary);
     this.failureCount = hasFailed ? this.failureCount + 1 : 0;
@@ -124,8 +126,9 @@ export class ObjectImport {
   }
 
   /**
-   * An object that is not found under its listed key may just have been deleted. But it looks the same if the source lists
-   * it under a wrong key, as a gateway does with a file name that is not UTF-8. Only another listing tells them apart.
+   * An object that is not found under its listed key may just have been deleted. But it looks the same if the source
+   * lists it under a wrong key, as a gateway does with a file name that is not UTF-8. Only another listing tells them
+   * apart.
    */
   private async nameUnserved(): Promise<void> {
     for await (const page of listObjects(this.run.source, this.bucket)) {

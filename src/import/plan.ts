@@ -89,8 +89,8 @@ export function contentOf(version: VersionIdentity): string {
 }
 
 /**
- * A gateway has no ETag for files that were written past it. Caches need one that changes with the object, so it is made
- * up from what does change. The suffix tells clients that it is no MD5.
+ * A gateway has no ETag for files that were written past it. Caches need one that changes with the object, so it is
+ * made up from what does change. The suffix tells clients that it is no MD5.
  */
 export function etagInCask({ name, modifiedMs, sizeBytes, etag }: VersionIdentity): string | null {
   return etag === "" ? `${hash("md5", `${modifiedMs} ${sizeBytes} ${name}`)}-1` : etag;

@@ -21,10 +21,10 @@ const UNTESTED =
 /**
  * Brings the settings of one bucket, some before its objects and some after them.
  *
- * A policy publishes, and lifecycle rules delete. While the bucket lacks versions or deletions of the source, they would
- * hit the wrong objects: a policy would publish what the source has deleted, and a rule would remove a delete marker
- * whose versions have not arrived yet. So they are set last, and only for a complete bucket. The ones from an earlier
- * run stay only while the source still has the same.
+ * A policy publishes, and lifecycle rules delete. While the bucket lacks versions or deletions of the source, they
+ * would hit the wrong objects: a policy would publish what the source has deleted, and a rule would remove a delete
+ * marker whose versions have not arrived yet. So they are set last, and only for a complete bucket. The ones from an
+ * earlier run stay only while the source still has the same.
  */
 export class SettingsImport {
   private readonly run: Run;
@@ -74,7 +74,9 @@ export class SettingsImport {
     else if (await this.confirmPolicy(publicKey)) await this.bring("policy");
   }
 
-  /** Resolves with whether cask may have the source's policy. One that it has already stays, unless the source refuses. */
+  /**
+   * Resolves with whether cask may have the source's policy. One that it has already stays, unless the source refuses.
+   */
   private async confirmPolicy(publicKey: string | undefined): Promise<boolean> {
     const { source, problems } = this.run;
     const subject = this.subjectOf("policy");

@@ -65,7 +65,9 @@ export async function importUsers(run: Run): Promise<ReadonlySet<string>> {
   return storedKeys;
 }
 
-/** Of what earlier runs have imported, removes what the source has deleted, and disables keys that could not be updated. */
+/**
+ * Of what earlier runs have imported, removes what the source has deleted, and disables keys that could not be updated.
+ */
 async function retireOutdated(run: Run, exported: IamExport, currentKeys: ReadonlySet<string>): Promise<void> {
   const { destination } = run;
   const keyNames = new Set(keyNamesIn(exported));
@@ -95,8 +97,8 @@ async function bringRemoval(run: Run, subject: string, remove: () => Promise<unk
 }
 
 /**
- * Names a policy or parent of the key that this run has not stored. The key must then be left out, because cask may have
- * another one with the same name, which could allow more.
+ * Names a policy or parent of the key that this run has not stored. The key must then be left out, because cask may
+ * have another one with the same name, which could allow more.
  */
 function missingFor(key: AccessKey, policies: ReadonlySet<string>, keys: ReadonlySet<string>): string | undefined {
   if (key.account) return keys.has(key.account.parent) ? undefined : `parent ${key.account.parent}`;

@@ -12,7 +12,10 @@ export interface BoundSocket {
   close(): void;
 }
 
-/** A `net.Server` can't stop accepting. So this uses the undocumented function with which `node:cluster` binds its sockets. */
+/**
+ * A `net.Server` can't stop accepting. So this uses the undocumented function with which `node:cluster` binds its
+ * sockets.
+ */
 const { _createServerHandle: createServerHandle } = net as unknown as {
   _createServerHandle(ip: string, port: number, family: 4 | 6, fd: undefined, flags: number): BoundSocket | number;
 };

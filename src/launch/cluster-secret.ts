@@ -41,8 +41,8 @@ interface ChosenSecrets {
 type DriveCopy = ReturnType<typeof openSecrets> & { readonly folder: string };
 
 /**
- * Chooses the cluster secret. The operator's own comes first. Without one, a distributed command line derives it from the
- * root credentials, and any other server uses the one on its drives, or generates one.
+ * Chooses the cluster secret. The operator's own comes first. Without one, a distributed command line derives it from
+ * the root credentials, and any other server uses the one on its drives, or generates one.
  *
  * Stored access keys are encrypted with the secret, so a server that replaced it by mistake would lock all users out.
  * Wherever the former secret is merely unavailable, this rejects with BAD_CONFIG instead.
@@ -136,8 +136,9 @@ class DriveKeys {
 }
 
 /**
- * Earlier builds read a `#` in MINIO_CONFIG_ENV_FILE differently: it ended the root password, or was always a part of it.
- * Their backups are encrypted with the secret that was derived from that password, and may be restored to empty drives.
+ * Earlier builds read a `#` in MINIO_CONFIG_ENV_FILE differently: it ended the root password, or was always a part of
+ * it. Their backups are encrypted with the secret that was derived from that password, and may be restored to empty
+ * drives.
  */
 function secretsOfFormerReadings(start: LocalCommand): string[] {
   return start.minio.formerReadings().flatMap((minio) => secretIfOther(start, minio));
@@ -156,8 +157,8 @@ function secretIfOther(start: LocalCommand, minio: LocalCommand["minio"]): strin
 }
 
 /**
- * Whether the machine last ran with CASK_CLUSTER_SECRET. Without a layout record, that is assumed unless the drives show a
- * derived secret, or a lone server with a generated one.
+ * Whether the machine last ran with CASK_CLUSTER_SECRET. Without a layout record, that is assumed unless the drives
+ * show a derived secret, or a lone server with a generated one.
  */
 function hadGivenSecret(drives: readonly Drive[]): boolean {
   if (!drives[0]) return false;

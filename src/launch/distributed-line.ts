@@ -157,10 +157,11 @@ async function findSelf(
 /**
  * Whether the network interfaces show this machine to be one host of the line, while CASK_BASE_URL leads elsewhere.
  *
- * A machine behind NAT or a proxy has none of the line's addresses, so CASK_BASE_URL says which host it is. But a single
- * server may need that setting too, and when it grows, its settings file is copied to the new machines. Each of them would
- * take itself for the first, and rebuild its drives as that machine's nodes. Interfaces can't be copied, so they count for
- * more. Loopback addresses prove nothing, because every machine has them, and neither does a name that does not resolve yet.
+ * A machine behind NAT or a proxy has none of the line's addresses, so CASK_BASE_URL says which host it is. But a
+ * single server may need that setting too, and when it grows, its settings file is copied to the new machines. Each of
+ * them would take itself for the first, and rebuild its drives as that machine's nodes. Interfaces can't be copied, so
+ * they count for more. Loopback addresses prove nothing, because every machine has them, and neither does a name that
+ * does not resolve yet.
  */
 async function hasForeignBaseUrl(
   line: ServerCommand,
@@ -179,7 +180,10 @@ async function hasForeignBaseUrl(
   return addressesOfOwnHosts.length > 0 && !addressesOfOwnHosts.some((address) => namedAddresses.includes(address));
 }
 
-/** Returns this machine's entry, or what must happen before it has one. Null: the line is wrong, whatever the network does. */
+/**
+ * Returns this machine's entry, or what must happen before it has one. Null: the line is wrong, whatever the network
+ * does.
+ */
 async function lookForSelf(
   line: ServerCommand,
   hosts: readonly Host[],

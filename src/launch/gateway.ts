@@ -38,8 +38,8 @@ export class Gateway {
   }
 
   /**
-   * The ports close when the supervisor stops. `onListening` is called when both are bound, and the S3 port opens after it.
-   * Rejects with BAD_CONFIG.
+   * The ports close when the supervisor stops. `onListening` is called when both are bound, and the S3 port opens after
+   * it. Rejects with BAD_CONFIG.
    */
   async open(addresses: Addresses, onListening?: () => Promise<void>): Promise<void> {
     const { clock, log } = this.services;

@@ -45,7 +45,10 @@ export interface OpenMachine {
   /** Rejects with the reason while the drive can't be used. */
   prepare(index: number): Promise<DriveStart>;
   noteClusterId(id: string): Promise<void>;
-  /** Call it once nothing can refuse the start any more. Until then, the secrets on the drives keep the master keys of the last start. */
+  /**
+   * Call it once nothing can refuse the start any more. Until then, the secrets on the drives keep the master keys of
+   * the last start.
+   */
   confirmStart(): Promise<void>;
   /** Reads the master keys again, and encrypts the secrets on the drives with them. Rejects with BAD_CONFIG. */
   reloadKeys(): Promise<void>;
@@ -92,8 +95,8 @@ export async function openMachine(
 }
 
 /**
- * Takes the steps of `openMachine` that only read this machine, and rejects as they do. Returns the settings of the first
- * node that would start.
+ * Takes the steps of `openMachine` that only read this machine, and rejects as they do. Returns the settings of the
+ * first node that would start.
  */
 export async function previewMachine(
   args: readonly string[],

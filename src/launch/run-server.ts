@@ -31,8 +31,8 @@ interface DriveAssignment {
 }
 
 /**
- * By default, each node would size its heap as if it had the machine to itself. A node that serves S3 makes the most garbage,
- * and sets its own growth, which it lowers as its index grows. A flag would prevent that.
+ * By default, each node would size its heap as if it had the machine to itself. A node that serves S3 makes the most
+ * garbage, and sets its own growth, which it lowers as its index grows. A flag would prevent that.
  */
 export function smallHeapFlags(isServing: boolean, { heapGrowthPercent, isScarce }: MemorySizes): string[] {
   const growth = isServing ? [] : [`--heap-growing-percent=${Math.min(heapGrowthPercent, 30)}`];

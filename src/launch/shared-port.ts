@@ -7,8 +7,8 @@ import { type BoundSocket, bindSockets } from "./bound-sockets.ts";
 export const LISTENERS_PER_NODE_COUNT = 16;
 
 /**
- * A port whose sockets the supervisor keeps, and lends to nodes. Connections wait in the kernel until a node accepts them,
- * so those that a frozen node leaves there go to its successor.
+ * A port whose sockets the supervisor keeps, and lends to nodes. Connections wait in the kernel until a node accepts
+ * them, so those that a frozen node leaves there go to its successor.
  */
 export class SharedPort {
   readonly address: AddressInfo;

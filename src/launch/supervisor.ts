@@ -155,7 +155,10 @@ export class Supervisor {
     return code;
   }
 
-  /** Counts checks rather than time, because the whole machine may have been suspended. Returns a function that ends them. */
+  /**
+   * Counts checks rather than time, because the whole machine may have been suspended. Returns a function that ends
+   * them.
+   */
   private killIfFrozen(child: Child): () => void {
     const { clock, log } = this.options;
     let missedCount = 0;

@@ -24,6 +24,8 @@ export const uploadOf = (location: ObjectLocation) => ALL_PARTS.keyOf(location)?
 /** A key is the id of the version that the sidecar describes. */
 export const ALL_SIDECARS = below("sidecars/");
 
-/** The blobs that re-encryption is about to give a version, and those that it has replaced. A key is the version's id. */
+/**
+ * The blobs that re-encryption is about to give a version, and those that it has replaced. A key is the version's id.
+ */
 export const NEW_CONTENTS = below("new-contents/");
 export const FORMER_CONTENTS = below("former-contents/");

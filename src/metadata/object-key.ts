@@ -45,8 +45,8 @@ export function keyAfter(last: string, prefix: string, delimiter: string): strin
 }
 
 /**
- * Like `keyAfter`, for listings with short pages. Such a page may end inside a common prefix that it has not listed. Its
- * position then ends with a zero byte, which no object key has, and the rest of that prefix is not skipped.
+ * Like `keyAfter`, for listings with short pages. Such a page may end inside a common prefix that it has not listed.
+ * Its position then ends with a zero byte, which no object key has, and the rest of that prefix is not skipped.
  */
 export function resumeAfter(position: string, prefix: string, delimiter: string): string {
   return position.endsWith("\0") ? position : keyAfter(position, prefix, delimiter);

@@ -69,7 +69,10 @@ export interface ObjectDetails extends VersionDetails, ObjectAttributes, Lock {
   readonly etag?: string;
   /** Checksums that the client sent, by the names of their headers. */
   readonly checksums?: Readonly<Record<string, string>>;
-  /** If the object is encrypted, the row has the hashes of the ciphertext, and `Keyring.reveal` returns those of the content. */
+  /**
+   * If the object is encrypted, the row has the hashes of the ciphertext, and `Keyring.reveal` returns those of the
+   * content.
+   */
   readonly encryption?: Encrypted | undefined;
   /** Set if the version was re-encrypted. A later rewrite has a greater value. */
   readonly rewrite?: string | undefined;
@@ -85,11 +88,18 @@ export interface ObjectDetails extends VersionDetails, ObjectAttributes, Lock {
   /** Restored into a versioned bucket. Such a version supersedes nothing, and takes no default retention. */
   readonly isFromBackup?: true | undefined;
   readonly inherits?: Inheritance | undefined;
-  /** When the ACL or the tags were last changed while the version was the current one. Only such changes are inherited. */
+  /**
+   * When the ACL or the tags were last changed while the version was the current one. Only such changes are inherited.
+   */
   readonly changedAsCurrentMs?: number | undefined;
-  /** When the version was last made private as the current one, if a later change of its ACL hides that. See `madePrivateMs`. */
+  /**
+   * When the version was last made private as the current one, if a later change of its ACL hides that. See
+   * `madePrivateMs`.
+   */
   readonly privateMs?: number | undefined;
-  /** The id of the last deletion of its bucket that the upload knew, or "" for none. See `store/bucket-deletions.ts`. */
+  /**
+   * The id of the last deletion of its bucket that the upload knew, or "" for none. See `store/bucket-deletions.ts`.
+   */
   readonly follows?: string | undefined;
   /** The kind of request, unless it was a PUT or a multipart upload. */
   readonly via?: "Copy" | "Post" | undefined;
@@ -97,7 +107,9 @@ export interface ObjectDetails extends VersionDetails, ObjectAttributes, Lock {
   readonly deletion?: string | undefined;
 }
 
-/** The sort key among the versions of one object. Its fields are compared in turn, and the greatest order is current. */
+/**
+ * The sort key among the versions of one object. Its fields are compared in turn, and the greatest order is current.
+ */
 export interface Order {
   /** The publication time of the last unconditional write, which may be this version itself. */
   readonly baseMs: number;
@@ -109,7 +121,9 @@ export interface Order {
 
 /** When a version became visible, and where that has placed it among the versions of its object. */
 export interface Publication {
-  /** The publication time. It is raised above that of the object's earlier versions, so it may be ahead of all clocks. */
+  /**
+   * The publication time. It is raised above that of the object's earlier versions, so it may be ahead of all clocks.
+   */
   readonly atMs: number;
   /** False if `atMs` is only the time in the id: the row is pending, was rebuilt, or comes from an older release. */
   readonly isRecorded: boolean;
@@ -230,8 +244,8 @@ type AttributeHistory = Pick<ObjectVersion, "publication" | "attributeTimesMs"> 
 };
 
 /**
- * Returns the time of the write from which a version has its ACL or its tags. An inherited value is as old as it was in the
- * earlier version, so that a change which several uploads in a row have missed is still news to the last of them.
+ * Returns the time of the write from which a version has its ACL or its tags. An inherited value is as old as it was in
+ * the earlier version, so that a change which several uploads in a row have missed is still news to the last of them.
  */
 export function attributeSinceMs(version: AttributeHistory, attribute: keyof ObjectAttributes): number {
   const initialMs = version.details.inherits?.[attribute] ?? version.publication.atMs;

@@ -1,4 +1,6 @@
-/** How metadata quorums are counted. Requests count the nodes that have answered, and health those that would remain. */
+/**
+ * How metadata quorums are counted. Requests count the nodes that have answered, and health those that would remain.
+ */
 
 /**
  * Who must answer a fetch.

@@ -41,8 +41,8 @@ export async function updateRecord<T extends object>(
 }
 
 /**
- * Writes a batch of records, on the condition that one of them does not exist. Resolves with false if it does. Without a
- * majority, only this node checks the condition. As after `Records.put`, the caller settles the change.
+ * Writes a batch of records, on the condition that one of them does not exist. Resolves with false if it does. Without
+ * a majority, only this node checks the condition. As after `Records.put`, the caller settles the change.
  */
 export async function createRecord(
   services: RecordServices,

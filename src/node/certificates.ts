@@ -79,7 +79,9 @@ export class Certificates {
     else if (await this.load(servers)) log.info({}, "reloaded the certificates");
   }
 
-  /** Returns undefined for the main certificate. It comes first, so that an old copy in a subfolder can't replace it. */
+  /**
+   * Returns undefined for the main certificate. It comes first, so that an old copy in a subfolder can't replace it.
+   */
   private pairFor(name: string): Pair | undefined {
     // `checkHost` throws for some characters, and the client chooses the name.
     if (!/^[\w.-]+$/.test(name) || this.main?.certificate.checkHost(name)) return undefined;

@@ -74,7 +74,10 @@ function addBlobs(metrics: Metrics, { lostBlobs, blobCounter }: StatusContext): 
   metrics.gauge("cask_blobs_unavailable", unavailable, () => lostBlobs.counts?.unavailable ?? null);
 }
 
-/** Reuses a measurement until it is too old. A failed one gives null, so that it does not take the other metrics with it. */
+/**
+ * Reuses a measurement until it is too old. A failed one gives null, so that it does not take the other metrics with
+ * it.
+ */
 function shared<Args extends unknown[], T>(
   { clock }: StatusContext,
   maxAgeMs: number,

@@ -18,8 +18,9 @@ const TOLERANCE_BYTES = 2 ** 20;
 const WARN_AGAIN_FACTOR = 1.1;
 
 /**
- * Fits Node.js to the budget, in a process that runs nothing but a node. Once a flag of V8 has changed, Node.js compiles its
- * own modules from source, which doubles the start of a thread. So with ample memory, the flags wait for `fitHeap`.
+ * Fits Node.js to the budget, in a process that runs nothing but a node. Once a flag of V8 has changed, Node.js
+ * compiles its own modules from source, which doubles the start of a thread. So with ample memory, the flags wait for
+ * `fitHeap`.
  */
 export function fitProcess(config: Config): void {
   setBudget(budgetOf(config));

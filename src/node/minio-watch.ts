@@ -12,7 +12,9 @@ export interface FinishedTakeover {
   readonly state: TakeoverState;
 }
 
-/** Notices a MinIO that runs on a volume after its takeover. Its clients get acknowledgments for writes that cask lacks. */
+/**
+ * Notices a MinIO that runs on a volume after its takeover. Its clients get acknowledgments for writes that cask lacks.
+ */
 export class MinioWatch {
   /** The volume, if MinIO has written to it. */
   touchedVolume: string | null = null;

@@ -109,7 +109,9 @@ export function buildObjects(options: ObjectPartsOptions) {
       comparisonWorker,
       newWorker("encryption", REMOVE_EVERY_MS, objects.keySelector),
     ],
-    /** The pull is urgent: if a node fails while all metadata databases are still new, the others can't list objects. */
+    /**
+     * The pull is urgent: if a node fails while all metadata databases are still new, the others can't list objects.
+     */
     pullIfIncomplete(): void {
       if (!replicator.provides("completeCopy")) pullWorker.wake();
     },

@@ -73,7 +73,9 @@ export function requestMetrics(channel: Channel, clock: Clock, waitMs: number): 
   });
 }
 
-/** Accepts connections when the supervisor says so, and reports to it. `stop` is called when the supervisor has ended. */
+/**
+ * Accepts connections when the supervisor says so, and reports to it. `stop` is called when the supervisor has ended.
+ */
 export function serveSupervisor(node: Supervisable, port: number, stopping: AbortSignal, stop: () => void): void {
   const clock = new SystemClock();
   const listeners = new SharedListeners({

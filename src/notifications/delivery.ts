@@ -11,7 +11,9 @@ import { Batch, type Refusal } from "./batch.ts";
 import { PACE_MS } from "./change-signal.ts";
 import type { EventReader, SettledPage } from "./reader.ts";
 
-/** A sender that reports nothing for this long is replaced. The time exceeds an attempt plus the longest pause after it. */
+/**
+ * A sender that reports nothing for this long is replaced. The time exceeds an attempt plus the longest pause after it.
+ */
 const STALLED_MS = 30_000;
 
 /** The most events per queue that are held in memory. */
@@ -63,12 +65,13 @@ export function queuedAtMs({ timeMs }: ObjectEvent, { replay }: Span): number {
 /**
  * The loop for one queue. It runs on every node, and sends on one.
  *
- * Each event is delivered at least once. A queue stores no events: it is a replicated cursor into the metadata, which every node has.
- * The cursor passes an event only when the target has accepted it, no rule wants it, an operator skips it, or it has expired. So
- * whichever cursor another node finds after a crash, it can only be too old, and the events after it are sent again.
+ * Each event is delivered at least once. A queue stores no events: it is a replicated cursor into the metadata, which
+ * every node has. The cursor passes an event only when the target has accepted it, no rule wants it, an operator skips
+ * it, or it has expired. So whichever cursor another node finds after a crash, it can only be too old, and the events
+ * after it are sent again.
  *
- * For the same reason the sender needs no lock. During a partition two nodes may both send, which repeats events but loses none.
- * `Succession` only keeps that rare, and replaces a sender whose saved progress has stopped changing.
+ * For the same reason the sender needs no lock. During a partition two nodes may both send, which repeats events but
+ * loses none. `Succession` only keeps that rare, and replaces a sender whose saved progress has stopped changing.
  */
 export class Delivery {
   /** Why this node can't read or save the queue. */
@@ -125,8 +128,9 @@ export class Delivery {
     if (!this.hasWork(before)) return this.rest(before);
     if (!this.isSender(before)) return this.pause(TICK_MS);
     const page = await reader.page(before.bucket, before.cursor, pageCount);
-    // A rule may have been added through another node just before one of these events. With the rules from before the page's read
-    // barrier, this node would find that nobody wants the event, and pass it for good. So it reads the queue again.
+    // A rule may have been added through another node just before one of these events. With the rules from before the
+    // page's read barrier, this node would find that nobody wants the event, and pass it for good. So it reads the
+    // queue again.
     const queue = this.queue();
     if (!queue || queue.sender !== before.sender || this.stopping.signal.aborted) return;
     if (queue.sender !== view().self) {
@@ -139,7 +143,9 @@ export class Delivery {
     await this.pause(page.hasMore ? 0 : idleMs);
   }
 
-  /** A sender may stall because it lacks the target, or does not reach it. If two nodes send, events are only repeated. */
+  /**
+   * A sender may stall because it lacks the target, or does not reach it. If two nodes send, events are only repeated.
+   */
   private isSender({ sender = "", cursor, failure, heartbeat }: Queue): boolean {
     const { replicator, view } = this.options;
     if (replicator.isLearner) return false; // a learner receives changes seconds after the voters
@@ -165,8 +171,8 @@ export class Delivery {
   }
 
   /**
-   * Sends one page, and saves its progress at most once a second, because a page takes as long as its target fails. It stops early if another
-   * node has become the sender.
+   * Sends one page, and saves its progress at most once a second, because a page takes as long as its target fails. It
+   * stops early if another node has become the sender.
    */
   private async send(queue: Queue, { events, cursor }: SettledPage): Promise<void> {
     const { metastore, clock, view } = this.options;
@@ -183,7 +189,8 @@ export class Delivery {
     const ended = new AbortController();
     const running = batch.run().finally(() => ended.abort("ended"));
     const tick = () => clock.sleep(TICK_MS, ended.signal).catch(() => undefined);
-    // Events are sent in parallel, so later ones may be done while an earlier one is not. The cursor must not pass that one.
+    // Events are sent in parallel, so later ones may be done while an earlier one is not. The cursor must not pass that
+    // one.
     const note = () => {
       const { doneCount, failure } = batch;
       const reached = doneCount === events.length ? cursor : cursorAfter(queue.cursor, events.slice(0, doneCount));
@@ -239,9 +246,9 @@ export class Delivery {
       log.error({ target }, `dropped ${this.expiredCount} events of ${source}: ${why}`);
       this.expiredCount = 0;
     }
-    // The other nodes take each saved change for a sign of life. If the target answers with an error, they would get the same one,
-    // so every attempt is saved and this node stays the sender. If it does not answer, the fault may be this node's network. A
-    // repetition is then not saved, so that the sender seems stalled and the next node tries.
+    // The other nodes take each saved change for a sign of life. If the target answers with an error, they would get
+    // the same one, so every attempt is saved and this node stays the sender. If it does not answer, the fault may be
+    // this node's network. A repetition is then not saved, so that the sender seems stalled and the next node tries.
     const isSignOfLife = !isSame || failure?.isAnswer === true;
     if (isSignOfLife) this.failure = failure;
     const hasChanged = this.failure !== former || JSON.stringify(cursor) !== JSON.stringify(this.cursor);

@@ -1,4 +1,7 @@
-/** Changes the ACL or the tags of an existing version. Such a change needs no majority, and merges with those of other nodes. */
+/**
+ * Changes the ACL or the tags of an existing version. Such a change needs no majority, and merges with those of other
+ * nodes.
+ */
 
 import { mayBeDueByTags } from "../buckets/lifecycle-rules.ts";
 import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
@@ -49,7 +52,8 @@ async function store(services: Services, { find, attributes, isById }: Attribute
     while (clock.nowMs() < deadlineMs) {
       const former = await find();
       if (former.id === refusedId) break;
-      // `private` always gets a time of its own. A `public-read` that failed in a crash may yet arrive, and must not win.
+      // `private` always gets a time of its own. A `public-read` that failed in a crash may yet arrive, and must not
+      // win.
       if (attributes.acl !== "private" && hasAttributes(former, attributes) && isCertain) return;
       if (await metastore.write("setAttributes", former.id, attributes, !isById)) {
         stored = { former, isCertain };
@@ -67,9 +71,9 @@ async function store(services: Services, { find, attributes, isById }: Attribute
 }
 
 /**
- * A client that removes a tag to save an object from a lifecycle rule must not be told that it has succeeded, if another
- * node is deleting the object for that tag. That node checks the tags in the transaction that deletes. So once every node
- * has the new tags, and this one has their changes, the object either has been deleted or is safe.
+ * A client that removes a tag to save an object from a lifecycle rule must not be told that it has succeeded, if
+ * another node is deleting the object for that tag. That node checks the tags in the transaction that deletes. So once
+ * every node has the new tags, and this one has their changes, the object either has been deleted or is safe.
  */
 async function assertOutranLifecycle(services: Services, former: ObjectVersion, { find, isById }: AttributeChange) {
   const { metastore, replicator, buckets } = services;

@@ -39,7 +39,9 @@ export function expectsAbsent(expected: Expected): boolean {
   return (typeof expected === "string" ? expected : expected.observed) === "absent";
 }
 
-/** Returns the ETag of the current version, or `absent`. Rejects with PRECONDITION_FAILED unless it meets the condition. */
+/**
+ * Returns the ETag of the current version, or `absent`. Rejects with PRECONDITION_FAILED unless it meets the condition.
+ */
 export async function observe(
   { lookup, keyring }: Pick<Dependencies, "lookup" | "keyring">,
   { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
@@ -52,9 +54,9 @@ export async function observe(
 }
 
 /**
- * Makes a conditional write. The decider refuses it if another write has replaced the observed version, although the new
- * version may meet the precondition too. So the write is proposed again, and PRECONDITION_FAILED always means that a
- * current version did not meet the client's condition.
+ * Makes a conditional write. The decider refuses it if another write has replaced the observed version, although the
+ * new version may meet the precondition too. So the write is proposed again, and PRECONDITION_FAILED always means that
+ * a current version did not meet the client's condition.
  */
 export async function proposeWrite(dependencies: Dependencies, write: ConditionalWrite): Promise<WriteOutcome> {
   const { clock } = dependencies;

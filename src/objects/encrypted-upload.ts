@@ -12,7 +12,9 @@ import { type ReceivedBody, type ReceivedUpload, tooLarge } from "../replica/sta
 import { joinedPieces } from "../replica/upload-buffers.ts";
 import { observed } from "./new-object.ts";
 
-/** How to encrypt a body. Encryption keys are passed with the body, because the fields of `NewObject` reach the disk. */
+/**
+ * How to encrypt a body. Encryption keys are passed with the body, because the fields of `NewObject` reach the disk.
+ */
 export interface EncryptionOptions {
   readonly requested?: EncryptionRequest;
   /** An encryption key that is chosen already, as for a part of a multipart upload. */
@@ -42,9 +44,10 @@ export async function receiveCiphertext(put: Receiver, body: Upload, encryption:
 /**
  * Receives a body and encrypts it on the way, so that only ciphertext reaches the stage.
  *
- * The client knows only the plaintext, and the stage only the ciphertext, which is longer. So the upload limit and the object's size
- * count plaintext here, while the stage is told the length of the ciphertext. A hash of the plaintext would let anybody who reads
- * the disk confirm a guess of the content. The ETag and the checksums are therefore encrypted too, and `digests` stays empty.
+ * The client knows only the plaintext, and the stage only the ciphertext, which is longer. So the upload limit and the
+ * object's size count plaintext here, while the stage is told the length of the ciphertext. A hash of the plaintext
+ * would let anybody who reads the disk confirm a guess of the content. The ETag and the checksums are therefore
+ * encrypted too, and `digests` stays empty.
  */
 export async function receiveEncrypted(
   put: Receiver,

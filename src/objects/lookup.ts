@@ -23,8 +23,8 @@ export class Lookup {
   private readonly hasHistory = (bucket: string) => this.options.buckets.hasVersioning(bucket);
 
   /**
-   * A peer answers a lookup with a listing of at most one object. Returns that object with its hashes decrypted, because
-   * the peer may lack the encryption key.
+   * A peer answers a lookup with a listing of at most one object. Returns that object with its hashes decrypted,
+   * because the peer may lack the encryption key.
    */
   private readonly objectInAnswer = ({ files: [object] }: Listing) =>
     object ? this.options.keyring.reveal(object) : null;

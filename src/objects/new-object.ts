@@ -38,8 +38,8 @@ export interface NewObject extends UploadAttributes {
   /** See `ObjectDetails.inherits`. `Uploads` adds the ACL by itself. */
   readonly inherits?: Inheritance | undefined;
   /**
-   * The current version that this upload is derived from. The upload is published only on top of that, and otherwise fails
-   * with PRECONDITION_FAILED. The caller must have checked any `expected` against that version.
+   * The current version that this upload is derived from. The upload is published only on top of that, and otherwise
+   * fails with PRECONDITION_FAILED. The caller must have checked any `expected` against that version.
    */
   readonly edits?: ObjectVersion | undefined;
   /** Called with the id of the version before the body is read. */

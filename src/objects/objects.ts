@@ -161,12 +161,17 @@ export class Objects {
     return this.lookup.find(bucket, name);
   }
 
-  /** Returns the ETag of the current version, or `absent`. Rejects with PRECONDITION_FAILED unless it meets the condition. */
+  /**
+   * Returns the ETag of the current version, or `absent`. Rejects with PRECONDITION_FAILED unless it meets the
+   * condition.
+   */
   observe(bucket: string, name: string, isMet: (object: ObjectVersion | null) => boolean): Promise<string> {
     return observe(this, { bucket, name }, isMet);
   }
 
-  /** Returns the versions that a backup needs. Rejects with DONT_KNOW if some may be missing, or with CURSOR_EXPIRED. */
+  /**
+   * Returns the versions that a backup needs. Rejects with DONT_KNOW if some may be missing, or with CURSOR_EXPIRED.
+   */
   async listForBackup(query: BackupQuery): Promise<Iterable<BackupItem>> {
     const { replicator, metastore } = this.options;
     const { since } = query;

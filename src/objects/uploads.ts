@@ -97,8 +97,9 @@ export class Uploads {
   /**
    * Stores and publishes an object. It does not validate the bucket and key, so it can store internal objects.
    *
-   * The read barrier runs while the data is stored, which saves a round trip. Until it has passed, the local metadata may
-   * lack acknowledged writes, so whatever `prepare` and `store` derive from it is only a guess. `finalize` has the last word.
+   * The read barrier runs while the data is stored, which saves a round trip. Until it has passed, the local metadata
+   * may lack acknowledged writes, so whatever `prepare` and `store` derive from it is only a guess. `finalize` has the
+   * last word.
    */
   async write(asked: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
     const { replicator, metastore, buckets, lookup, keyring, keySelector } = this.options;
@@ -144,8 +145,9 @@ export class Uploads {
   }
 
   /**
-   * Repeats an edit that another write has overtaken, until `attempt` resolves with true. The repetitions for one object
-   * take turns, because only one of those that run together can succeed. Rejects with DONT_KNOW after a long time.
+   * Repeats an edit that another write has overtaken, until `attempt` resolves with true. The repetitions for one
+   * object take turns, because only one of those that run together can succeed. Rejects with DONT_KNOW after a long
+   * time.
    */
   async repeatEdit({ bucket, name }: ObjectLocation, attempt: () => Promise<boolean>): Promise<void> {
     const { clock } = this.options;
@@ -282,7 +284,10 @@ export class Uploads {
     return { id, name, sha1, sizeBytes, digests, encryption, modifiedMs, history: ofBucket, deletion, follows };
   }
 
-  /** Returns `ObjectDetails.follows` for an upload that begins now. A node that is still copying the metadata can't tell. */
+  /**
+   * Returns `ObjectDetails.follows` for an upload that begins now. A node that is still copying the metadata can't
+   * tell.
+   */
   followed(bucket: string): string | undefined {
     const { replicator, buckets } = this.options;
     return replicator.provides("completeCopy") ? buckets.deleted.followed(bucket) : undefined;
@@ -310,8 +315,9 @@ export class Uploads {
   }
 
   /**
-   * An edit needs its source to be current still. Changes of the source's tags or ACL during a long copy don't matter, because
-   * the copy inherits them. A decider compares those too, so the condition has the ones that the source has by now.
+   * An edit needs its source to be current still. Changes of the source's tags or ACL during a long copy don't matter,
+   * because the copy inherits them. A decider compares those too, so the condition has the ones that the source has by
+   * now.
    */
   private conditionOfEdit(source: ObjectVersion): string {
     const row = this.options.metastore.table.version(source.id);
@@ -342,7 +348,9 @@ export class Uploads {
     return outcome;
   }
 
-  /** The ACL of a new version, once its write is admitted. In a public bucket, an object that was made private stays so. */
+  /**
+   * The ACL of a new version, once its write is admitted. In a public bucket, an object that was made private stays so.
+   */
   aclOf(object: AclSubject, { silent }: Known): InitialAcl {
     // A conditional write is admitted even if the barrier has failed, because its decider may reach more nodes.
     const mayReplace = object.expected !== undefined && object.expected !== "absent";

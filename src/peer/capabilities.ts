@@ -40,8 +40,8 @@ export function lacks(capability: Capability, evidence: Evidence): boolean {
 }
 
 /**
- * Version 0.4 reports incomplete metadata only in the text of a notice. Later versions send a field for it. This is the one place where
- * the wording of a message decides anything between nodes, and that release will never change it.
+ * Version 0.4 reports incomplete metadata only in the text of a notice. Later versions send a field for it. This is the
+ * one place where the wording of a message decides anything between nodes, and that release will never change it.
  */
 export function saysThatMetadataIsMissing(notice: { readonly text: string }): boolean {
   return notice.text.startsWith("This node fetches the names");

@@ -45,8 +45,8 @@ function needsEncryption({ bucket, name, details }: SentRow): boolean {
 }
 
 /**
- * Returns rows as they are sent. An older node would serve ciphertext, or store plaintext. It refuses a whole message in
- * which a row has `sealed` in place of `details`, and so it gets no later change either. `rewritten` does the same
+ * Returns rows as they are sent. An older node would serve ciphertext, or store plaintext. It refuses a whole message
+ * in which a row has `sealed` in place of `details`, and so it gets no later change either. `rewritten` does the same
  * to a node that would keep the former blobs of a re-encrypted version.
  */
 export function sealed(rows: readonly SentRow[]): object[] {

@@ -32,7 +32,9 @@ export class RangeFingerprints {
     }
   }
 
-  /** `chunks` are the bytes of the range. Rejects with CORRUPT before it yields one that differs from the first read. */
+  /**
+   * `chunks` are the bytes of the range. Rejects with CORRUPT before it yields one that differs from the first read.
+   */
   async *verify(chunks: AsyncIterable<Uint8Array>, key: Key): AsyncGenerator<Uint8Array> {
     const reader = responseReader(chunks);
     try {

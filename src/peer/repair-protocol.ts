@@ -50,7 +50,9 @@ function parseStatus(value: unknown): ReplicaStatus {
   };
 }
 
-/** `POST /local/describe/` takes keys as `has` does. The response: `{"replicas":[{"sizeBytes","isObjectData"} | null]}`. */
+/**
+ * `POST /local/describe/` takes keys as `has` does. The response: `{"replicas":[{"sizeBytes","isObjectData"} | null]}`.
+ */
 export function parseDescriptions(json: Json, expected: number): (ReplicaDescription | null)[] {
   return listIn(json, "replicas", expected).map((value) => {
     const { sizeBytes, isObjectData } = fieldsOf(value);

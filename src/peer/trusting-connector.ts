@@ -27,10 +27,11 @@ const PARSED = new WeakMap<object, ParsedList>();
 /**
  * Returns a connector for undici.
  *
- * Given the option `ca`, Node.js parses every authority again for each connection. The list includes those of the system,
- * so that takes tens of milliseconds on the main thread and over a megabyte, and a burst of new connections makes a node
- * look dead to its peers. So all connections share one secure context, until the list changes. The connector is replaced
- * together with the context, because it keeps TLS sessions, and a resumed session is not checked against the new list.
+ * Given the option `ca`, Node.js parses every authority again for each connection. The list includes those of the
+ * system, so that takes tens of milliseconds on the main thread and over a megabyte, and a burst of new connections
+ * makes a node look dead to its peers. So all connections share one secure context, until the list changes. The
+ * connector is replaced together with the context, because it keeps TLS sessions, and a resumed session is not checked
+ * against the new list.
  */
 export function trustingConnector(options: TrustOptions): buildConnector.connector {
   const { authorities, clientCertificate, timeoutMs } = options;

@@ -18,7 +18,9 @@ const BUSY_REMEMBERED_MS = 3_000;
 /** It counts as narrow for this time. */
 const NARROW_REMEMBERED_MS = 30_000;
 
-/** A replica that has waited this long for its turn was held up by the link, unless the peer has waited for its disk. */
+/**
+ * A replica that has waited this long for its turn was held up by the link, unless the peer has waited for its disk.
+ */
 const LONG_WAIT_MS = 1_000;
 
 /** A replica gives up its place after this much, so that a few huge ones can't keep all others waiting. */
@@ -30,11 +32,16 @@ export interface Turn {
   readonly onHeaders: (headers: WholeAnswer["headers"]) => void;
   /** Passes on the chunks of the replica, and counts them. */
   readonly counting: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
-  /** Must be called when the request ends. If no response has ended the turn by then, the replica has not got through. */
+  /**
+   * Must be called when the request ends. If no response has ended the turn by then, the replica has not got through.
+   */
   readonly end: () => void;
 }
 
-/** The way to one peer, as far as replicas are concerned. They take turns on it, and small ones never wait for large ones. */
+/**
+ * The way to one peer, as far as replicas are concerned. They take turns on it, and small ones never wait for large
+ * ones.
+ */
 export class Wire {
   private readonly clock: Clock;
   private readonly signOfLifeMs: () => number;

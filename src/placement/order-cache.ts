@@ -2,9 +2,9 @@
 const ENTRIES_MAX_COUNT = 1_000_000;
 
 /**
- * Keeps the preference lists of a placement by the number of their segment. Each list names every node, and the ring has
- * more segments with every node, so all lists of 1,000 nodes would take a gigabyte. A full cache starts again empty: keys
- * are hashes, so no list is more likely to be used than another.
+ * Keeps the preference lists of a placement by the number of their segment. Each list names every node, and the ring
+ * has more segments with every node, so all lists of 1,000 nodes would take a gigabyte. A full cache starts again
+ * empty: keys are hashes, so no list is more likely to be used than another.
  */
 export class OrderCache {
   private readonly segmentCount: number;

@@ -14,8 +14,8 @@ export interface Segment {
   readonly to: string;
   readonly order: readonly string[];
   /**
-   * Only on the ring: the nodes that have a point at `to`, which is nearly always one. Before zones are applied, `order`
-   * consists of these, then those of the next segment, and so on.
+   * Only on the ring: the nodes that have a point at `to`, which is nearly always one. Before zones are applied,
+   * `order` consists of these, then those of the next segment, and so on.
    */
   readonly nodesAtEnd?: readonly string[];
 }

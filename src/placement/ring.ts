@@ -54,7 +54,9 @@ export class Ring implements Placement {
     return hexes[index + 1] === hexes[index] ? [...uuids, ...this.nodesAt(index + 1)] : uuids;
   }
 
-  /** Computed at the first use: a starting node meets its peers one by one, and never uses most of the rings on the way. */
+  /**
+   * Computed at the first use: a starting node meets its peers one by one, and never uses most of the rings on the way.
+   */
   private get points(): Points {
     this.sorted ??= sortedPointsOf(this.nodes, this.uuids);
     return this.sorted;

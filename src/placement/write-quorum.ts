@@ -14,7 +14,9 @@ interface WriteSettings {
   readonly needsTwoZones: boolean;
 }
 
-/** `staying`: all members that are not draining. Those that are down count, so that an outage does not lower the quorum. */
+/**
+ * `staying`: all members that are not draining. Those that are down count, so that an outage does not lower the quorum.
+ */
 export function writeQuorumOf(staying: readonly LocatedNode[], settings: WriteSettings): WriteQuorum {
   const { replication, writeQuorum, needsTwoZones } = settings;
   return { replicaCount: writeQuorum, zoneCount: needsTwoZones ? Math.min(2, replication, countZones(staying)) : 0 };

@@ -28,7 +28,9 @@ export interface RoundRequest {
 
 /** The result of a round that found or made a snapshot of this cluster. */
 export interface RoundResult {
-  /** All objects, settings and users that were acknowledged before this time can be restored. Null: not all were saved. */
+  /**
+   * All objects, settings and users that were acknowledged before this time can be restored. Null: not all were saved.
+   */
   readonly savedUntilMs: number | null;
   /** The same for blobs stored by hash. Null: this process does not know yet. */
   readonly blobsSavedUntilMs: number | null;
@@ -36,7 +38,10 @@ export interface RoundResult {
   readonly snapshotMs: number | null;
   /** What needs the operator's attention. Another node would do no better. */
   readonly problem: string | null;
-  /** Whether `problem` reports that the cluster lacks much of what the backup has, or that a second cluster has written to it. */
+  /**
+   * Whether `problem` reports that the cluster lacks much of what the backup has, or that a second cluster has written
+   * to it.
+   */
   readonly hasLoss?: boolean;
   readonly pruning?: PruningState | undefined;
 }

@@ -142,7 +142,9 @@ export interface StoredVersion extends VersionIdentity {
   readonly hasExpiryMarker?: true;
 }
 
-/** Changes with an object's type, headers and metadata. It ignores the headers that follow from cask's own encryption. */
+/**
+ * Changes with an object's type, headers and metadata. It ignores the headers that follow from cask's own encryption.
+ */
 export function descriptionDigestOf({ type, headers = {}, metadata = {} }: Description): string {
   const kept = Object.entries(headers).filter(([name]) => !name.startsWith("x-amz-server-side-encryption"));
   return digestOf({ type, headers: Object.fromEntries(kept), metadata });

@@ -32,8 +32,9 @@ export interface StatusOfAll extends NodeStatus {
   /** What the failure of each zone would do. */
   readonly outlook?: readonly string[];
   /**
-   * Why no node should stop now. With `&waited_ms=N`, it is empty only after all nodes have audited their storage within the last N
-   * milliseconds, and compared the replicas that they had before. It ignores later uploads. Nodes before version 0.4 don't send it.
+   * Why no node should stop now. With `&waited_ms=N`, it is empty only after all nodes have audited their storage
+   * within the last N milliseconds, and compared the replicas that they had before. It ignores later uploads. Nodes
+   * before version 0.4 don't send it.
    */
   readonly recovering?: readonly string[];
   readonly machines?: readonly ListedMachine[];

@@ -26,8 +26,8 @@ export function groupByNode<T>(items: readonly T[], nodesOf: NodesOf<T>): Map<Vi
 }
 
 /**
- * Asks which nodes have a replica, in order to send it to the others. "Present" comes from the storage, and "absent" may come from
- * the inventory. Rejects only if the signal is aborted.
+ * Asks which nodes have a replica, in order to send it to the others. "Present" comes from the storage, and "absent"
+ * may come from the inventory. Rejects only if the signal is aborted.
  */
 export async function askForReplicas(
   keys: readonly Key[],
@@ -54,10 +54,10 @@ export type IsInUse = (key: Key) => Promise<boolean>;
 /**
  * Like `askForReplicas`, for a node that decides whether its own replicas are safe elsewhere.
  *
- * A peer that has garbage-collected a blob needs no replica of it, and usually this node is about to collect its own. But
- * a rebuild from footers can bring back a version that the peer has collected. If this node took the peer's word then, it
- * would report the last replica of a live object as fully replicated, and let its drain finish. So while the version is live
- * here, or if that is unknown, the peer simply lacks the blob.
+ * A peer that has garbage-collected a blob needs no replica of it, and usually this node is about to collect its own.
+ * But a rebuild from footers can bring back a version that the peer has collected. If this node took the peer's word
+ * then, it would report the last replica of a live object as fully replicated, and let its drain finish. So while the
+ * version is live here, or if that is unknown, the peer simply lacks the blob.
  */
 export async function askOwners(
   keys: readonly Key[],

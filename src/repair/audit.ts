@@ -26,11 +26,11 @@ export interface AuditOptions extends Services {
 }
 
 /**
- * Compares the inventory with the storage. Comparisons between nodes read only inventories, so they are blind to replicas that
- * something else has deleted or cut off, until an audit has taken those out.
+ * Compares the inventory with the storage. Comparisons between nodes read only inventories, so they are blind to
+ * replicas that something else has deleted or cut off, until an audit has taken those out.
  *
- * A go-ahead to wipe a drive rests on a *clean* audit: one that was requested, and since whose beginning this node has found no
- * loss. Losses seldom come alone, so each one calls for another audit, until one finds nothing.
+ * A go-ahead to wipe a drive rests on a *clean* audit: one that was requested, and since whose beginning this node has
+ * found no loss. Losses seldom come alone, so each one calls for another audit, until one finds nothing.
  */
 export class Audit {
   /** When this node last found that a replica was gone, damaged or out of reach. */

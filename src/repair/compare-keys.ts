@@ -102,8 +102,9 @@ export async function eachPage(
 }
 
 /**
- * For a peer that has so many other keys that all digests would differ: asks for the digest of each single key. Like every
- * comparison, that reads only the peer's inventory. `has` would ask its storage about each replica, again after every upload.
+ * For a peer that has so many other keys that all digests would differ: asks for the digest of each single key. Like
+ * every comparison, that reads only the peer's inventory. `has` would ask its storage about each replica, again after
+ * every upload.
  */
 export async function lackingOf(
   range: KeyRange,

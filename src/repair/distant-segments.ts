@@ -4,12 +4,13 @@ import { countsAsOwner } from "./repair-plan.ts";
 
 /**
  * Returns for each segment whether it is distant: this node is certainly no owner, and is probably too far back in the
- * preference list to keep an extra replica. It computes no preference list, so its time grows only with the ring's length.
+ * preference list to keep an extra replica. It computes no preference list, so its time grows only with the ring's
+ * length.
  *
  * It walks the ring backward. At each point of this node, nobody is ahead of it, and each step from there puts one more
  * node ahead. Once those are enough, they stay enough until the next point of this node. The walk begins at the last
- * segment as if that had such a point, which can only make fewer segments distant. The first segment wraps around, and is
- * never distant. Neither are the partitions of a placement table.
+ * segment as if that had such a point, which can only make fewer segments distant. The first segment wraps around, and
+ * is never distant. Neither are the partitions of a placement table.
  */
 export function findDistantSegments(segments: readonly Segment[], view: ClusterView): boolean[] {
   const isDistant = segments.map(() => false);
@@ -34,11 +35,12 @@ export function findDistantSegments(segments: readonly Segment[], view: ClusterV
 /**
  * Whether `ownersOf` has enough owners before it reaches this node, if these nodes come before it on the ring.
  *
- * A wrong "yes" would hide from a rebuilding node that it lacks blobs, while a wrong "no" only costs time. Without zones,
- * owners are taken in the order of the ring, so `replication` nodes ahead are enough, and both conditions below imply that.
- * With zones, a node can overtake those of other zones, but never one of its own. So `replication` nodes of its own zone
- * are enough. So are nodes in `replication` different zones, because the first node of a zone is never overtaken. But if
- * that first node is full or draining, its stand-in may be overtaken, so a zone that has such a node does not count.
+ * A wrong "yes" would hide from a rebuilding node that it lacks blobs, while a wrong "no" only costs time. Without
+ * zones, owners are taken in the order of the ring, so `replication` nodes ahead are enough, and both conditions below
+ * imply that. With zones, a node can overtake those of other zones, but never one of its own. So `replication` nodes of
+ * its own zone are enough. So are nodes in `replication` different zones, because the first node of a zone is never
+ * overtaken. But if that first node is full or draining, its stand-in may be overtaken, so a zone that has such a node
+ * does not count.
  */
 function excludeThisNode(
   ahead: readonly ViewNode[],

@@ -24,7 +24,9 @@ interface Comparison {
 /** Adjacent segments with the same comparison, or a distant stretch of the ring. */
 export interface Part extends Comparison {
   readonly range: KeyRange;
-  /** Only in a distant part, which has no peers. If this node has blobs in it, the result must be compared in its place. */
+  /**
+   * Only in a distant part, which has no peers. If this node has blobs in it, the result must be compared in its place.
+   */
   readonly divide?: () => Part[];
 }
 
@@ -37,7 +39,9 @@ const DISTANT: Comparison = {
   maybeSurplus: true,
 };
 
-/** Shorter stretches are divided at once. That saves requests, and leaves small clusters with hardly any distant parts. */
+/**
+ * Shorter stretches are divided at once. That saves requests, and leaves small clusters with hardly any distant parts.
+ */
 const DISTANT_MIN_SEGMENTS = 48;
 
 /** A distant part is divided into at most so many: shorter distant parts, and finally its segments. */
@@ -54,10 +58,10 @@ interface NamedComparison {
 /**
  * Divides all keys into parts, by merging adjacent ranges with the same nodes to compare with.
  *
- * Working out a comparison takes the whole preference list, and the ring has more segments with every node, so doing it for
- * all segments would take quadratic time. But in a large cluster, a node owns few of them. Each long stretch between those
- * becomes one distant part, whose comparisons are left open. No replica is overlooked there: every pass takes this node's
- * digest of each part, and divides a distant part that is not empty.
+ * Working out a comparison takes the whole preference list, and the ring has more segments with every node, so doing it
+ * for all segments would take quadratic time. But in a large cluster, a node owns few of them. Each long stretch
+ * between those becomes one distant part, whose comparisons are left open. No replica is overlooked there: every pass
+ * takes this node's digest of each part, and divides a distant part that is not empty.
  */
 export class Division {
   readonly view: ClusterView;

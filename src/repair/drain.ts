@@ -42,13 +42,15 @@ export interface DrainOptions extends Services {
 /**
  * Moves all blobs off a node before it is shut down. It deletes nothing, but an operator destroys the disk on its word.
  *
- * A drain is complete when one whole pass has found each blob vouched for by CASK_REPLICATION other volumes or garbage-collected by
- * them, and the node has handed over its vote and its metadata. A pass takes long, and three things could outdate it meanwhile:
+ * A drain is complete when one whole pass has found each blob vouched for by CASK_REPLICATION other volumes or
+ * garbage-collected by them, and the node has handed over its vote and its metadata. A pass takes long, and three
+ * things could outdate it meanwhile:
  *
- * - A new replica could arrive behind its position. So the node is read-only, and a pass begins only after the last commit has ended.
+ * - A new replica could arrive behind its position. So the node is read-only, and a pass begins only after the last
+ *   commit has ended.
  * - Another node could trim its replica, relying on this one. So a draining node vouches for nothing.
- * - A node that has vouched could leave. So a pass counts only if the ring is the same at its end, and even a finished drain starts over
- *   when the ring changes.
+ * - A node that has vouched could leave. So a pass counts only if the ring is the same at its end, and even a finished
+ *   drain starts over when the ring changes.
  */
 export class Drain {
   private readonly options: DrainOptions;
@@ -135,7 +137,8 @@ export class Drain {
       const { passCount } = this;
       const outcomes = await this.options.repair.repair(keys, signal);
       const good = await this.vouchedFor(keys, this.options.view(), signal);
-      // If the drain began again meanwhile, this batch must not move the new pass past the keys that it has not checked.
+      // If the drain began again meanwhile, this batch must not move the new pass past the keys that it has not
+      // checked.
       if (passCount !== this.passCount) return "busy";
       this.vouched += good.size;
       this.lacking += keys.length - good.size;
@@ -208,11 +211,11 @@ export class Drain {
       });
       for (const key of vouches.confirmedBy(view.replication)) good.add(key);
 
-      // An owner that has garbage-collected the blob of an ended version takes no replica. Waiting for this node's own collection would
-      // not help, because under steady deletions each pass meets other such blobs.
+      // An owner that has garbage-collected the blob of an ended version takes no replica. Waiting for this node's own
+      // collection would not help, because under steady deletions each pass meets other such blobs.
       //
-      // If all owners say `collected`, the blob needs no vouch at all. That would lose an object that a rebuild from footers has
-      // revived here, so `askOwners` ignores `collected` while this node has a live row for the blob.
+      // If all owners say `collected`, the blob needs no vouch at all. That would lose an object that a rebuild from
+      // footers has revived here, so `askOwners` ignores `collected` while this node has a live row for the blob.
       const unconfirmed = group.map(([key]) => key).filter((key) => !good.has(key));
       for (const [key, answers] of await askOwners(unconfirmed, nodesOf, { isInUse, clock, log, signal })) {
         const collectedCount = [...answers.values()].filter(({ deleted }) => deleted === "collected").length;

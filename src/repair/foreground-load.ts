@@ -37,7 +37,10 @@ export class ForegroundLoad {
     this.transferMs = this.clock.nowMs();
   }
 
-  /** Waits for clients, and for transfers that may serve another node's clients. Repair would wait for its own transfers. */
+  /**
+   * Waits for clients, and for transfers that may serve another node's clients. Repair would wait for its own
+   * transfers.
+   */
   yieldToAll(signal: AbortSignal, ms: number): Promise<void> {
     return this.clock.nowMs() < this.transferMs + ms ? this.clock.sleep(ms, signal) : this.yieldTo(signal, ms);
   }

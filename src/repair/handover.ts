@@ -49,7 +49,9 @@ export class Handover {
   private readonly options: HandoverOptions;
   private readonly trim: Trim;
   private next = FIRST_KEY;
-  /** This pass has removed deleted replicas. Compaction waits for its end, or it would copy segments again and again. */
+  /**
+   * This pass has removed deleted replicas. Compaction waits for its end, or it would copy segments again and again.
+   */
   private needsErasure = false;
   /** After copies that freed nothing, only replicas that need no further copy are moved until this time. */
   private copyAgainMs = Number.NEGATIVE_INFINITY;
@@ -143,15 +145,16 @@ export class Handover {
   }
 
   /**
-   * This deletes a replica without a vouch and without a row of this node's own, so it needs other evidence. That peers lack the
-   * blob proves nothing, because this may be its last replica. They must refuse it as deleted, and a peer that merely lacks it stores
-   * the offered replica instead. Only peers that can still store metadata count, and none of those may have kept the blob.
+   * This deletes a replica without a vouch and without a row of this node's own, so it needs other evidence. That peers
+   * lack the blob proves nothing, because this may be its last replica. They must refuse it as deleted, and a peer that
+   * merely lacks it stores the offered replica instead. Only peers that can still store metadata count, and none of
+   * those may have kept the blob.
    *
-   * Unlike a drain, it can't ask its own row whether the blob is in use: this node stores no deletion any more, so its rows
-   * would protect exactly the blobs that it must get rid of. That leaves one case. A rebuild from footers can revive a version
-   * whose blob the peers have collected, and they refuse that blob until they have pulled the revived row, or for good if they
-   * run 0.8. If this node's disk fills up in that time, it deletes the replica. What it loses then is an object that had been
-   * deleted, and whose keep period had passed. `docs/recovery.md` states that limit.
+   * Unlike a drain, it can't ask its own row whether the blob is in use: this node stores no deletion any more, so its
+   * rows would protect exactly the blobs that it must get rid of. That leaves one case. A rebuild from footers can
+   * revive a version whose blob the peers have collected, and they refuse that blob until they have pulled the revived
+   * row, or for good if they run 0.8. If this node's disk fills up in that time, it deletes the replica. What it loses
+   * then is an object that had been deleted, and whose keep period had passed. `docs/recovery.md` states that limit.
    */
   private async isDeletedElsewhere(replica: Replica, signal: AbortSignal): Promise<boolean> {
     const knowsDeletions = (node: ViewNode) => node.shortage !== "metadata";

@@ -24,7 +24,9 @@ export function membersState({ nodes, joined }: ClusterView): string {
   ]);
 }
 
-/** Returns the keys of which no member reports a replica. One that moves between two answers is missed, so ask twice. */
+/**
+ * Returns the keys of which no member reports a replica. One that moves between two answers is missed, so ask twice.
+ */
 export async function findLacks(view: ClusterView, keys: readonly Key[], signal: AbortSignal): Promise<Map<Key, Lack>> {
   const { nodes, ownNode, joined } = view;
   const lacks = new Map<Key, Lack>(keys.map((key) => [key, joined ? "lost" : "unavailable"]));

@@ -9,7 +9,10 @@ import { askNode, findLacks, type Lack, membersState, pauseMsAfter } from "./los
 /** If objects are unavailable, search time beyond this much per object counts as waiting for silent nodes. */
 const FILE_MAX_MS = 10;
 
-/** A background search works for this long, and then rests REST_FACTOR times as long, because uncached listings are slow. */
+/**
+ * A background search works for this long, and then rests REST_FACTOR times as long, because uncached listings are
+ * slow.
+ */
 const SLICE_MS = 5;
 const REST_FACTOR = 4;
 const REST_MAX_MS = 500;
@@ -62,8 +65,9 @@ export class LostFiles {
   /**
    * What the last complete search has found. Null before the first one.
    *
-   * When a whole cluster starts, the first node finds objects unavailable because the others are not up yet. The next search
-   * comes only after a pause, so that finding is withdrawn as soon as all members run: there is no node left to start.
+   * When a whole cluster starts, the first node finds objects unavailable because the others are not up yet. The next
+   * search comes only after a pause, so that finding is withdrawn as soon as all members run: there is no node left to
+   * start.
    */
   get counts(): Readonly<Record<Lack, number>> | null {
     if (!this.result) return null;

@@ -451,8 +451,8 @@ export class Reconcile {
   }
 
   /**
-   * Asks the owners about the blobs that they lack, and dismisses those that they have deleted or just received. Each node
-   * collects garbage by its own timer, so the inventories of a healthy cluster differ most of the time.
+   * Asks the owners about the blobs that they lack, and dismisses those that they have deleted or just received. Each
+   * node collects garbage by its own timer, so the inventories of a healthy cluster differ most of the time.
    */
   private async confirm(pass: Pass, lacking: LackingOwners, shortfallOf: ShortfallOf, signal: AbortSignal) {
     const { deletionOf, isInUse, isInTransit, clock, log } = this.options;

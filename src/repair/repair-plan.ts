@@ -14,7 +14,9 @@ export interface RepairSituation {
   readonly replication: number;
   /** See `ClusterView.keptReplicas`. */
   readonly keptReplicas: number;
-  /** A member has been down for longer than CASK_REPAIR_GRACE, so a new replica may only stand in for one of its own. */
+  /**
+   * A member has been down for longer than CASK_REPAIR_GRACE, so a new replica may only stand in for one of its own.
+   */
   readonly isMemberAbsent?: boolean;
   /** Whether this blob was too large for a node that is short of space. */
   readonly hasRefused: (node: ViewNode, purpose: ReplicaPurpose) => boolean;
@@ -170,7 +172,10 @@ function hasRoom(node: ViewNode, purpose: ReplicaPurpose, { hasRefused }: Repair
   return accepts(node, purpose) && !hasRefused(node, purpose);
 }
 
-/** Whether a replica on `node` lets the blob survive one more failure of a machine, or of a drive if there is one machine. */
+/**
+ * Whether a replica on `node` lets the blob survive one more failure of a machine, or of a drive if there is one
+ * machine.
+ */
 function addsFailureDomain(node: ViewNode, others: readonly ViewNode[], situation: RepairSituation): boolean {
   const isOneMachine = situation.order.every((each) => failureDomainOf(each) === failureDomainOf(node));
   const domainOf = (each: ViewNode) => (isOneMachine ? each.uuid : failureDomainOf(each));

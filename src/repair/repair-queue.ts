@@ -50,7 +50,9 @@ export class RepairQueue {
     return true;
   }
 
-  /** Keys that other nodes should repair. They are taken when nothing else waits, and replace those of the last call. */
+  /**
+   * Keys that other nodes should repair. They are taken when nothing else waits, and replace those of the last call.
+   */
   helpWith(keys: readonly Key[]): void {
     this.helped = [...keys];
     if (keys.length > 0) this.hooks.onAdd();

@@ -18,7 +18,9 @@ const REPAIR_CONCURRENCY = 4;
 /** Smaller blobs take so little of a link that they are sent without precautions. */
 const BULKY_MIN_BYTES = 64 * KIB;
 
-/** Before a blob is sent, the nodes that lacked it longer ago than this are asked again: another node may have sent it. */
+/**
+ * Before a blob is sent, the nodes that lacked it longer ago than this are asked again: another node may have sent it.
+ */
 const STATUS_MAX_AGE_MS = 250;
 
 export interface RepairOptions extends Services {
@@ -85,7 +87,9 @@ export class Repair {
     return [...asked].filter((node) => node.live);
   }
 
-  /** Asks again those that lacked the blob, which they can answer from memory. One that does not respond is left out. */
+  /**
+   * Asks again those that lacked the blob, which they can answer from memory. One that does not respond is left out.
+   */
   private async renew(
     key: Key,
     view: ClusterView,

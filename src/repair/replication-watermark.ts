@@ -4,7 +4,8 @@ const NEVER = Number.NEGATIVE_INFINITY;
 
 /**
  * The time up to which this node's blobs are on all of their owners. Under constant uploads, every comparison finds
- * replicas that are still on their way, so the watermark follows the oldest one instead of waiting until none is missing.
+ * replicas that are still on their way, so the watermark follows the oldest one instead of waiting until none is
+ * missing.
  */
 export class ReplicationWatermark {
   /** Every blob that this node had at this time is on all owners with room. Null if there is no such time yet. */

@@ -9,15 +9,19 @@ export interface ScrubSchedule {
   readonly passesApartMs: number;
   /** The least time between two spot checks during a rest. */
   readonly spotCheckEveryMs: number;
-  /** On a disk, a spot check verifies bytes, and any damage ends the rest. Elsewhere it only looks whether the replica is there. */
+  /**
+   * On a disk, a spot check verifies bytes, and any damage ends the rest. Elsewhere it only looks whether the replica
+   * is there.
+   */
   readonly isDisk: boolean;
 }
 
 export const DISK_SCHEDULE: ScrubSchedule = { passesApartMs: DAY_MS, spotCheckEveryMs: 0, isDisk: true };
 
 /**
- * The provider bills each request and byte, and checks its own disks. An outage shows when the lease is renewed, and must not start
- * a pass. But a person or a lifecycle rule can delete replicas, which only a spot check or a listing reveals.
+ * The provider bills each request and byte, and checks its own disks. An outage shows when the lease is renewed, and
+ * must not start a pass. But a person or a lifecycle rule can delete replicas, which only a spot check or a listing
+ * reveals.
  */
 export const S3_SCHEDULE: ScrubSchedule = {
   passesApartMs: PASSES_APART_MAX_MS,
@@ -26,8 +30,8 @@ export const S3_SCHEDULE: ScrubSchedule = {
 };
 
 /**
- * A large store rests for an hour for each gigabyte beyond the size of a small one. Hard disks are rated for 55 to 550 TB a
- * year, which a daily pass would read by itself.
+ * A large store rests for an hour for each gigabyte beyond the size of a small one. Hard disks are rated for 55 to 550
+ * TB a year, which a daily pass would read by itself.
  */
 const SMALL_STORE_MAX_BYTES = 10e9;
 const REST_MS_PER_BYTE = 3_600_000 / 1e9;

@@ -17,7 +17,9 @@ import { randomKeys, type SpotCheckOptions, type SpotFinding, spotCheck } from "
 
 const SCRUB_CONCURRENCY = 2;
 
-/** The pause between two steps while clients or other nodes are being served. The scrub is less urgent than a repair. */
+/**
+ * The pause between two steps while clients or other nodes are being served. The scrub is less urgent than a repair.
+ */
 const SCRUB_YIELD_MS = 25;
 
 /** Without a rest, the pause after a pass is this multiple of the pass's duration, within the two limits. */
@@ -35,7 +37,9 @@ const FIRST_RETRY = { atMs: 0, nextWaitMs: REST_STEP_MS };
 
 export const SCRUB_SAVE_EVERY_MS = 10_000;
 
-/** With so many unreadable replicas, the scrub does not rest: after a restart, only a new pass finds those not saved. */
+/**
+ * With so many unreadable replicas, the scrub does not rest: after a restart, only a new pass finds those not saved.
+ */
 const SAVED_UNREADABLE_MAX_COUNT = 1_000;
 
 /** How many of the damaged replicas that have ended a rest are remembered. */
@@ -96,9 +100,9 @@ export interface ScrubOptions extends Services, SpotCheckOptions {
 /**
  * Reads and hashes every local replica in the order of the keys, and rests until the next pass is due.
  *
- * A rest lasts from a day to a month, and only damage to single replicas may go unnoticed for that long. So the resting scrub still makes spot
- * checks of the storage, compares the inventory with it daily, and retries the replicas that it could not read. On a disk, any damage
- * ends the rest, whoever finds it.
+ * A rest lasts from a day to a month, and only damage to single replicas may go unnoticed for that long. So the resting
+ * scrub still makes spot checks of the storage, compares the inventory with it daily, and retries the replicas that it
+ * could not read. On a disk, any damage ends the rest, whoever finds it.
  */
 export class Scrub {
   private readonly options: ScrubOptions;
@@ -150,8 +154,8 @@ export class Scrub {
   }
 
   /**
-   * Makes some spot checks at once, if they show more than a listing does. Rejects if most of them find an unreadable replica: the
-   * inventory of such a disk says nothing about what it could still deliver.
+   * Makes some spot checks at once, if they show more than a listing does. Rejects if most of them find an unreadable
+   * replica: the inventory of such a disk says nothing about what it could still deliver.
    */
   async verifySample(signal: AbortSignal): Promise<void> {
     if (!this.options.schedule.isDisk) return;
@@ -215,7 +219,10 @@ export class Scrub {
     };
   }
 
-  /** An estimate of what the scrub reads in a day. Null if it rests between its passes, or if the size of the replicas is unknown. */
+  /**
+   * An estimate of what the scrub reads in a day. Null if it rests between its passes, or if the size of the replicas
+   * is unknown.
+   */
   private restlessBytesPerDay(): number | null {
     const { mayRest, count, bytesPerSecond, intervalMs } = this.options;
     const bytes = mayRest() ? null : this.storedBytes(count());
@@ -314,8 +321,8 @@ export class Scrub {
   }
 
   /**
-   * If a random replica is affected, many others probably are. A missing one therefore starts the audit, and a damaged or
-   * unreadable one the next pass.
+   * If a random replica is affected, many others probably are. A missing one therefore starts the audit, and a damaged
+   * or unreadable one the next pass.
    */
   private async checkStorage(signal: AbortSignal): Promise<void> {
     const nowMs = this.options.clock.nowMs();

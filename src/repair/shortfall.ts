@@ -56,8 +56,9 @@ export function plannedShortfall(
 /**
  * Whether an owner still needs a replica, given its answer, if any, and what this node knows about the blob.
  *
- * For garbage collection, the owner's word suffices, because `askOwners` has checked it. A ban can be lifted, and an owner that is behind may not
- * know that yet. Its replica therefore counts as missing unless this node considers the blob deleted, too.
+ * For garbage collection, the owner's word suffices, because `askOwners` has checked it. A ban can be lifted, and an
+ * owner that is behind may not know that yet. Its replica therefore counts as missing unless this node considers the
+ * blob deleted, too.
  */
 export function needsReplica(owner: ReplicaStatus | undefined, ownDeletion: Deletion | null): boolean {
   if (owner?.state === "present" || owner?.deleted === "collected") return false;

@@ -32,8 +32,8 @@ export function randomKeys({ backend, random }: SpotCheckOptions, count: number)
 }
 
 /**
- * Checks one replica at little cost. That seldom finds bit rot, but storage that has failed, or was unmounted, emptied or
- * overwritten, fails it whichever replica it takes.
+ * Checks one replica at little cost. That seldom finds bit rot, but storage that has failed, or was unmounted, emptied
+ * or overwritten, fails it whichever replica it takes.
  */
 export function spotCheck({ own, schedule }: SpotCheckOptions, key: Key): Promise<SpotFinding> {
   return schedule.isDisk ? verifyBeginning(own, key) : lookFor(own, key);

@@ -34,8 +34,8 @@ interface Marked extends Surplus {
 }
 
 /**
- * Chooses the replicas that make this node's replica needless, in as many zones as possible. Returns null if they are too
- * few, or if the blob needs this node's zone.
+ * Chooses the replicas that make this node's replica needless, in as many zones as possible. Returns null if they are
+ * too few, or if the blob needs this node's zone.
  */
 export function keepersAmong(holders: readonly ViewNode[], view: ClusterView): ViewNode[] | null {
   const keepers = spreadReplicas(holders, () => true, view.keptReplicas).chosen;
@@ -52,12 +52,13 @@ function betterPlaced(key: Key, holders: readonly ViewNode[], view: ClusterView)
 /**
  * Deletes this node's surplus replicas once enough other nodes have vouched for theirs.
  *
- * Nodes can have different views of the cluster, so several may each take their own replica for the surplus one, and rely on each
- * other's. A node therefore marks its replica before it asks, and a marked replica is never vouched for. Of all nodes that trim a
- * blob, take the one that marked it last. Those that vouched for it had no mark then, and since it was the last, they never
- * mark the blob. So their replicas stay.
+ * Nodes can have different views of the cluster, so several may each take their own replica for the surplus one, and
+ * rely on each other's. A node therefore marks its replica before it asks, and a marked replica is never vouched for.
+ * Of all nodes that trim a blob, take the one that marked it last. Those that vouched for it had no mark then, and
+ * since it was the last, they never mark the blob. So their replicas stay.
  *
- * Everything before `mark` only chooses candidates, and may be wrong without harm. docs/architecture.md has the whole argument.
+ * Everything before `mark` only chooses candidates, and may be wrong without harm. docs/architecture.md has the whole
+ * argument.
  */
 export class Trim {
   private readonly options: TrimOptions;

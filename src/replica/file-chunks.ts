@@ -1,7 +1,7 @@
 /**
- * Streams that say where their bytes lie, so that a download can leave the work to threads. To any other reader they are
- * ordinary streams. Code that transforms one, for example by decrypting it, returns a new stream, which says nothing.
- * So a thread can't send the stored bytes in place of the transformed ones.
+ * Streams that say where their bytes lie, so that a download can leave the work to threads. To any other reader they
+ * are ordinary streams. Code that transforms one, for example by decrypting it, returns a new stream, which says
+ * nothing. So a thread can't send the stored bytes in place of the transformed ones.
  */
 import type { ByteRange, ReplicaFile } from "../peer/peer.ts";
 
@@ -11,8 +11,8 @@ export interface FileExtent {
   readonly file: Omit<ReplicaFile, "read">;
   readonly range: ByteRange;
   /**
-   * Reads a part of the range on this thread, while the file is borrowed. If that fails, another node sends all bytes up to
-   * and including `failoverEnd`, so that the download does not return to a failing disk for each further part.
+   * Reads a part of the range on this thread, while the file is borrowed. If that fails, another node sends all bytes
+   * up to and including `failoverEnd`, so that the download does not return to a failing disk for each further part.
    */
   read(part: ByteRange, failoverEnd: number): Chunks;
   /** Ends the stream, for a reader that has borrowed the file instead. */

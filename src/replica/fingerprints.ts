@@ -124,7 +124,10 @@ export class BlockFingerprints {
   }
 }
 
-/** The fingerprint of a whole blob for the row of its object. SHA-1 is fast enough for smaller blobs, and larger ones have blocks. */
+/**
+ * The fingerprint of a whole blob for the row of its object. SHA-1 is fast enough for smaller blobs, and larger ones
+ * have blocks.
+ */
 export function rowFingerprintOf(blob: Uint8Array | undefined): string | undefined {
   return blob && blob.length >= 32 * KIB && blob.length <= FINGERPRINTED_BLOB_MIN_BYTES
     ? fingerprintOf(blob)

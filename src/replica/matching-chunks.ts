@@ -25,8 +25,8 @@ export interface MatchingOptions {
 }
 
 /**
- * Yields no byte before it has matched a fingerprint, because another node may send the rest. If chunks are small, a reader
- * collects each block. When the budget is used up, it reads each block twice instead, and holds about one chunk.
+ * Yields no byte before it has matched a fingerprint, because another node may send the rest. If chunks are small, a
+ * reader collects each block. When the budget is used up, it reads each block twice instead, and holds about one chunk.
  */
 export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<Uint8Array> {
   const { sizeBytes, known, range, read, onCorrupt, budget } = options;
@@ -66,8 +66,9 @@ export async function* matchingChunks(options: MatchingOptions): AsyncGenerator<
 }
 
 /**
- * Verifies a block in a read of its own, and fingerprints it in smaller pieces. A faulty disk may return other bytes to each
- * read, so those that are sent must match these pieces. Returns that comparison, with the held parts already added.
+ * Verifies a block in a read of its own, and fingerprints it in smaller pieces. A faulty disk may return other bytes to
+ * each read, so those that are sent must match these pieces. Returns that comparison, with the held parts already
+ * added.
  */
 async function readAhead(block: Block, held: readonly Held[], options: MatchingOptions): Promise<Comparison> {
   const { known, range, read, onCorrupt } = options;

@@ -26,8 +26,8 @@ export interface OpenedStream {
 export type Opened = OpenedWhole | OpenedStream;
 
 /**
- * Waits for the first chunk, so that a hedged read is won by data: a hanging disk still opens files from its cache, and a
- * peer sends its headers before it reads.
+ * Waits for the first chunk, so that a hedged read is won by data: a hanging disk still opens files from its cache, and
+ * a peer sends its headers before it reads.
  */
 export async function openStream(body: BlobBody, key: Key): Promise<OpenedStream> {
   const verified = verifiedChunks(body, key);
@@ -60,8 +60,8 @@ export function closeOpened(result: Opened): void {
 }
 
 /**
- * Reads either kind as a stream. The reader releases each chunk, and `opened` must be closed as well. Neither depends on
- * the other, so a chunk stays valid if `opened` is closed first.
+ * Reads either kind as a stream. The reader releases each chunk, and `opened` must be closed as well. Neither depends
+ * on the other, so a chunk stays valid if `opened` is closed first.
  */
 export function chunksOf(opened: Opened): AsyncIterable<Uint8Array> {
   return opened.kind === "whole" ? asOneChunk(opened) : opened.chunks;

@@ -10,9 +10,9 @@ interface Read {
 /**
  * Times out a read only if the queue in front of it stands still.
  *
- * The reads of one replica take turns (`ReadLimit`), so on a slow disk, the last of many clients waits far longer than any read
- * takes. Its deadline therefore starts again whenever an earlier read of that replica completes. Later reads don't count: those
- * of the sound parts of a replica must not keep a client waiting that hangs on a bad sector.
+ * The reads of one replica take turns (`ReadLimit`), so on a slow disk, the last of many clients waits far longer than
+ * any read takes. Its deadline therefore starts again whenever an earlier read of that replica completes. Later reads
+ * don't count: those of the sound parts of a replica must not keep a client waiting that hangs on a bad sector.
  */
 export class ReadDeadlines {
   private readonly clock: Clock;

@@ -11,8 +11,8 @@ import { decodeFingerprints, encodeFingerprints, storedLength } from "./stored-f
 import { isSmall, verify } from "./verify.ts";
 
 /**
- * When a block does not match its fingerprint, the whole replica is hashed. The read waits this long for the result before
- * it fails, and the hashing then continues in the background.
+ * When a block does not match its fingerprint, the whole replica is hashed. The read waits this long for the result
+ * before it fails, and the hashing then continues in the background.
  */
 const REHASH_WAIT_MS = 1_000;
 

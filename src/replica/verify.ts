@@ -70,7 +70,9 @@ export async function verify(body: BlobBody, key: Key): Promise<boolean> {
   return matches;
 }
 
-/** Reads the beginning of a body, and closes it. If the body `isVerified`, this rejects with CORRUPT for wrong bytes. */
+/**
+ * Reads the beginning of a body, and closes it. If the body `isVerified`, this rejects with CORRUPT for wrong bytes.
+ */
 export async function readFirstChunk(body: BlobBody): Promise<void> {
   try {
     for await (const chunk of body.chunks) {

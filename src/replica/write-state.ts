@@ -67,7 +67,10 @@ export class WriteState {
   private measuredShortage: Shortage | undefined;
   private tooLargeMs = Number.NEGATIVE_INFINITY;
   private space: Space = { freeBytes: null, totalBytes: null };
-  /** Space was low while nothing was staged. Only then does RESUME_FACTOR apply: a discarded upload can cause a brief dip. */
+  /**
+   * Space was low while nothing was staged. Only then does RESUME_FACTOR apply: a discarded upload can cause a brief
+   * dip.
+   */
   private isSurelyLow = false;
   private lookedAtMs = Number.NEGATIVE_INFINITY;
   /** All bytes that were charged, and those of them that `space` includes. */
@@ -114,7 +117,10 @@ export class WriteState {
     return this.space.soonFreeBytes ?? 0;
   }
 
-  /** The figures for the space policy, as of the last check and without what the metadata is about to take. Null if the backend can't tell. */
+  /**
+   * The figures for the space policy, as of the last check and without what the metadata is about to take. Null if the
+   * backend can't tell.
+   */
   get volume(): VolumeSpace | null {
     return this.volumeWith((this.space.freeBytes ?? 0) - this.reservedBytes);
   }
@@ -208,8 +214,8 @@ export class WriteState {
 
   /**
    * Must be called before a replica is committed. If it may be the one that reaches the limit of its purpose, returns a
-   * promise, which rejects with NO_SPACE if there is no room. Fast writers would otherwise go far beyond the limit between
-   * two checks.
+   * promise, which rejects with NO_SPACE if there is no room. Fast writers would otherwise go far beyond the limit
+   * between two checks.
    */
   charge(sizeBytes: number, purpose: ReplicaPurpose = "upload"): Promise<void> | undefined {
     const volume = this.volumeWith(this.unchargedBytes);
@@ -272,7 +278,8 @@ export class WriteState {
 
   /**
    * Rejects with STORAGE_FAILED if no blob became durable for `DISK_STALL_MS`, or after
-   * `COMMIT_TIMEOUT_MS`: on a busy disk a commit may only wait for its turn. Neither applies while bytes move to a remote store.
+   * `COMMIT_TIMEOUT_MS`: on a busy disk a commit may only wait for its turn. Neither applies while bytes move to a
+   * remote store.
    */
   async durable<T>(commit: Promise<T>, sizeBytes: number): Promise<T> {
     const { backend, clock } = this.options;

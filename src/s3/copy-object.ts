@@ -125,8 +125,8 @@ export function partObserver({
 }
 
 /**
- * A copy onto itself is how clients edit an object, so it replaces only the version that it has read. If another request
- * overtakes it, it begins again. Once the response has begun, it leaves that to the client.
+ * A copy onto itself is how clients edit an object, so it replaces only the version that it has read. If another
+ * request overtakes it, it begins again. Once the response has begun, it leaves that to the client.
  */
 export const copyObject: Answer = async (exchange) => {
   const { context, request, response } = exchange;

@@ -128,8 +128,8 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
 }
 
 /**
- * A write is shaped by its bucket's settings from the first step on, for example by the default encryption key. No peer can
- * carry it out in place of this node, so it waits for a backlog now rather than after it has read them.
+ * A write is shaped by its bucket's settings from the first step on, for example by the default encryption key. No peer
+ * can carry it out in place of this node, so it waits for a backlog now rather than after it has read them.
  */
 function prepareWrite({ access, objects: { metadataStatus } }: S3Context, bucket: string): Promise<void> | undefined {
   if (metadataStatus.provides("localSettings")) return access.prepare(bucket);

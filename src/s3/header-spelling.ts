@@ -1,4 +1,6 @@
-/** Header names are case-insensitive, but some clients, such as samtools and Fluent Bit, search for the text `ETag:`. */
+/**
+ * Header names are case-insensitive, but some clients, such as samtools and Fluent Bit, search for the text `ETag:`.
+ */
 import { ServerResponse } from "node:http";
 
 /** Amazon's own `x-amz-` headers are otherwise in lower case, as all names are in cask's code. */

@@ -7,7 +7,10 @@ import { sendS3Error } from "./handler.ts";
 import { locationOfConsoleLink } from "./minio/console-link.ts";
 import { answerMainPortProbe } from "./probes.ts";
 
-/** Answers what arrives at the main port but was written for another: health checks, MinIO's links, and misdirected clients. */
+/**
+ * Answers what arrives at the main port but was written for another: health checks, MinIO's links, and misdirected
+ * clients.
+ */
 export function withS3Answers(
   context: S3Context,
   s3Port: number | undefined,

@@ -113,7 +113,8 @@ function headersOf(exchange: S3Exchange, version: ObjectVersion) {
   for (const [key, value] of request.query) {
     const header = OVERRIDES.exec(key)?.[1];
     if (header === undefined) continue;
-    // Anybody can write such a link, so it must not turn an upload into a page with scripts. A sandbox would block PDFs.
+    // Anybody can write such a link, so it must not turn an upload into a page with scripts. A sandbox would block
+    // PDFs.
     if (publicObject && header === "content-type" && value !== "application/pdf") Object.assign(headers, SANDBOXED);
     headers[header] = overrideOf(key, value);
   }

@@ -61,7 +61,9 @@ export function parseRequest(
   };
 }
 
-/** Clients send fields that are set to "". A write is refused, because it might change another version than intended. */
+/**
+ * Clients send fields that are set to "". A write is refused, because it might change another version than intended.
+ */
 function isUnset({ method }: IncomingMessage, [name, value]: readonly string[]): boolean {
   return value === "" && (name === "versionId" || name === "partNumber") && (method === "GET" || method === "HEAD");
 }

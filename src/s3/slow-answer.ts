@@ -38,8 +38,8 @@ export function isKeptAlive(response: ServerResponse): boolean {
 }
 
 /**
- * Whether the client looks for an error in the body of a 200. MinIO's SDKs, and so `mc`, don't do that after a copy. Only a
- * broken connection tells them that it has failed, and they then repeat it.
+ * Whether the client looks for an error in the body of a 200. MinIO's SDKs, and so `mc`, don't do that after a copy.
+ * Only a broken connection tells them that it has failed, and they then repeat it.
  */
 export function readsErrorAfterSuccess({ headers }: Pick<IncomingMessage, "headers">): boolean {
   return headers[COPY_SOURCE] === undefined || !headers["user-agent"]?.startsWith("MinIO ");

@@ -32,7 +32,9 @@ export class Watcher {
     this.authorize();
   }
 
-  /** Returns the caller and what it may list now. Throws if that is nothing, for example because its key was removed. */
+  /**
+   * Returns the caller and what it may list now. Throws if that is nothing, for example because its key was removed.
+   */
   authorize() {
     const { access, req, bucket, prefix, action } = this.watching;
     const caller = withConditions(this.watching.caller(), { prefix, delimiter: undefined });

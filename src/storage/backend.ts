@@ -36,8 +36,8 @@ export interface StoredBlob extends Stat {
 export type CommitOutcome = "stored" | "known" | "replaced";
 
 /**
- * Invisible until `commit`; discarded by `abort` or a crash. It can be read during and after the commit, so that all owners
- * get their replicas in parallel. Callers must therefore always `abort` it in the end.
+ * Invisible until `commit`; discarded by `abort` or a crash. It can be read during and after the commit, so that all
+ * owners get their replicas in parallel. Callers must therefore always `abort` it in the end.
  */
 export interface Stage {
   readonly sizeBytes: number;
@@ -52,7 +52,9 @@ export interface Stage {
   inMemory?(): Uint8Array | undefined;
   /** `commit` then keeps these bytes as the `StoredFingerprints` of a new replica. */
   setFingerprints?(bytes: Uint8Array): void;
-  /** Lets the disk write while more bytes arrive. That costs extra flushes, and pays if the bytes arrive very quickly. */
+  /**
+   * Lets the disk write while more bytes arrive. That costs extra flushes, and pays if the bytes arrive very quickly.
+   */
   syncEarly?(): void;
   /**
    * Makes the bytes available under `key`, which the caller has computed from them. When the

@@ -40,7 +40,9 @@ export interface ReplicaTotal {
 
 export const NO_REPLICAS: ReplicaTotal = { count: 0, bytes: 0 };
 
-/** `vanished`: something else has deleted the replica. `unknown`: the storage does not tell whether it is still there. */
+/**
+ * `vanished`: something else has deleted the replica. `unknown`: the storage does not tell whether it is still there.
+ */
 export type Loss = "vanished" | "damaged" | "unknown";
 
 export interface InventoryHooks {
@@ -48,7 +50,10 @@ export interface InventoryHooks {
   onChange(key: Key): void;
   /** Called after a replica has gone to quarantine without a replacement. */
   onQuarantine(key: Key): void;
-  /** Called when a replica that the table had turns out to be gone, damaged or out of reach. The table is correct by then. */
+  /**
+   * Called when a replica that the table had turns out to be gone, damaged or out of reach. The table is correct by
+   * then.
+   */
   onLoss(key: Key, loss: Loss): void;
 }
 
@@ -121,8 +126,9 @@ export class Inventory implements Backend {
   }
 
   /**
-   * Whether a complete listing lacked the key or it has vanished, and it was not stored since. The backend may have the replica all the same, for
-   * example if somebody has copied it there. So this can be a reason to send a blob, but never one to answer 404 or to delete.
+   * Whether a complete listing lacked the key or it has vanished, and it was not stored since. The backend may have the
+   * replica all the same, for example if somebody has copied it there. So this can be a reason to send a blob, but
+   * never one to answer 404 or to delete.
    */
   lacks(key: Key): boolean {
     return this.isComplete && !this.table.has(key) && !this.uncertain.has(key);
@@ -284,7 +290,9 @@ export class Inventory implements Backend {
     return recheck;
   }
 
-  /** The caller must hold the key's mutex. A missing replica counts as vanished unless the caller may have deleted it. */
+  /**
+   * The caller must hold the key's mutex. A missing replica counts as vanished unless the caller may have deleted it.
+   */
   private async updateFromBackend(key: Key, mayHaveDeleted = false): Promise<void> {
     const wasHere = this.table.has(key);
     try {

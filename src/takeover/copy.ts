@@ -49,7 +49,10 @@ export class Copy {
       this.objectCount++;
   }
 
-  /** Settings are copied after the objects, which must cause no notifications, and get no default encryption or retention. */
+  /**
+   * Settings are copied after the objects, which must cause no notifications, and get no default encryption or
+   * retention.
+   */
   async settings(buckets: readonly SourceBucket[]): Promise<void> {
     const { objects, multipart } = this.node;
     for (const { name, settings } of buckets) {

@@ -1,4 +1,6 @@
-/** Translates MinIO's users, groups, service accounts and policies. A key is left out unless all its limits are known. */
+/**
+ * Translates MinIO's users, groups, service accounts and policies. A key is left out unless all its limits are known.
+ */
 import * as v from "valibot";
 import { EXPIRY_MAX_MS } from "../buckets/settings.ts";
 import { type AccessKey, administersAll } from "../core/access-key.ts";

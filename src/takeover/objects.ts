@@ -64,7 +64,10 @@ export async function* objectsOf(
   }
 }
 
-/** Reads every byte. Returns the versions without the damaged noncurrent ones, and rejects if the current one is damaged. */
+/**
+ * Reads every byte. Returns the versions without the damaged noncurrent ones, and rejects if the current one is
+ * damaged.
+ */
 export async function intactVersions(object: SourceObject, problems: Problems): Promise<SourceVersion[]> {
   const intact: SourceVersion[] = [];
   for (const version of object.versions) {

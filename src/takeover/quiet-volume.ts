@@ -9,8 +9,9 @@ const CHECK_EVERY_MS = 1_000;
 /**
  * Resolves when MinIO has not written to the volume for `QUIET_MS`.
  *
- * In a rolling update, Kubernetes lets MinIO serve until cask is ready. A copy can end between two uploads, and all later
- * ones would be lost. The pods share neither processes nor ports, and MinIO holds no lock, so only its writes reveal it.
+ * In a rolling update, Kubernetes lets MinIO serve until cask is ready. A copy can end between two uploads, and all
+ * later ones would be lost. The pods share neither processes nor ports, and MinIO holds no lock, so only its writes
+ * reveal it.
  */
 export async function untilQuiet(folder: string, clock: Clock, signal: AbortSignal): Promise<void> {
   const lastWriteMs = async () => Math.max(...(await activityTimesOf(folder)).map((ms) => ms ?? 0));

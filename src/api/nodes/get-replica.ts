@@ -12,7 +12,9 @@ import type { Opened } from "../../replica/opened.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../replica/verify.ts";
 import type { PeerContext } from "../../serving/context.ts";
 
-/** Sends this node's replica, in frames if the caller accepts them. Also answers HEAD. The caller has passed `guard`. */
+/**
+ * Sends this node's replica, in frames if the caller accepts them. Also answers HEAD. The caller has passed `guard`.
+ */
 export async function getLocal(
   context: PeerContext,
   req: IncomingMessage,

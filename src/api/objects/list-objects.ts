@@ -34,7 +34,10 @@ import { answerShare } from "./share.ts";
 const LIMIT_MAX_COUNT = 1_000;
 const PAGE_MAX_COUNT = 5_000;
 
-/** The rows that one list of `?deleted` passes over fill the other, which ends the page. A longer search would be wasted. */
+/**
+ * The rows that one list of `?deleted` passes over fill the other, which ends the page. A longer search would be
+ * wasted.
+ */
 const PASSED_ROWS_MAX = 2 * LIMIT_MAX_COUNT;
 
 /** `/files/` and `/files/<bucket>/`: listings and bucket settings. `bucket` is empty if the path has none. */

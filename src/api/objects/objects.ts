@@ -37,7 +37,10 @@ import { checkLink } from "./share.ts";
 /** Headers of an upload that are sent with each download. */
 const KEPT_HEADERS = ["cache-control", "content-disposition", "content-encoding", "content-language"];
 
-/** An object may be overwritten a moment later. A cache must therefore ask again for each client, which also authorizes it. */
+/**
+ * An object may be overwritten a moment later. A cache must therefore ask again for each client, which also authorizes
+ * it.
+ */
 const REVALIDATED = "no-cache";
 
 const METADATA_PREFIX = "x-cask-meta-";

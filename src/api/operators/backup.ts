@@ -188,7 +188,9 @@ export async function restoreLine(
   }
 }
 
-/** `POST /backup-state/`. What is known of the target is in the query, because nodes before 0.6 refuse unknown fields. */
+/**
+ * `POST /backup-state/`. What is known of the target is in the query, because nodes before 0.6 refuse unknown fields.
+ */
 export async function noteState({ objects }: OperatorContext, body: unknown, query: Record<string, unknown>) {
   const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(body);
   const { target } = query;

@@ -100,8 +100,9 @@ async function nextStep(
 }
 
 /**
- * A drain may have ended long before the operator asks, and the other nodes may have lost replicas since. Returns why the finished
- * drains of these nodes don't count yet for somebody who asked `waitedMs` ago, or null. Callers that send no time get no doubt.
+ * A drain may have ended long before the operator asks, and the other nodes may have lost replicas since. Returns why
+ * the finished drains of these nodes don't count yet for somebody who asked `waitedMs` ago, or null. Callers that send
+ * no time get no doubt.
  */
 export async function doubtAboutDrain(
   context: OperatorContext,

@@ -192,7 +192,9 @@ async function switchWorker(context: OperatorContext, req: Request, res: Respons
   answerForm(req, res, { text: `${worker.name} ${action}d`, json: worker.status() });
 }
 
-/** Applies the placement `table` from an earlier GET response. Only a request without any document makes the next table. */
+/**
+ * Applies the placement `table` from an earlier GET response. Only a request without any document makes the next table.
+ */
 async function changeTable(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   refuseInQuery(req, "table");

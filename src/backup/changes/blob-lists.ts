@@ -1,6 +1,6 @@
 /**
- * Blob lists name the standalone blobs that were saved between snapshots. Blobs never change, so the lists of all runners
- * simply add up. docs/formats.md describes them.
+ * Blob lists name the standalone blobs that were saved between snapshots. Blobs never change, so the lists of all
+ * runners simply add up. docs/formats.md describes them.
  */
 
 import { hash } from "node:crypto";
@@ -125,8 +125,9 @@ export async function readBlobLists(target: Target, lists: readonly BlobList[]):
 }
 
 /**
- * Describes the lists that should follow a cluster's newest snapshot, but are gone. Those that any of its snapshots includes
- * may be pruned. The newest one alone can't tell, because it records no list that the target failed to show at its time.
+ * Describes the lists that should follow a cluster's newest snapshot, but are gone. Those that any of its snapshots
+ * includes may be pruned. The newest one alone can't tell, because it records no list that the target failed to show at
+ * its time.
  */
 export function describeMissingLists(
   { predecessors }: ListedBlobs,

@@ -6,8 +6,8 @@ import { type ChangeFile, isComplete, verifyChanges } from "./change-file.ts";
 export type Chain = readonly ChangeFile[];
 
 /**
- * Returns the chain of the newest of `files` that is intact, together with all its ancestors. Calls `onDamaged` once for
- * each damaged or missing file that stands in the way of a newer chain. Rejects if the target fails.
+ * Returns the chain of the newest of `files` that is intact, together with all its ancestors. Calls `onDamaged` once
+ * for each damaged or missing file that stands in the way of a newer chain. Rejects if the target fails.
  */
 export async function newestIntactChain(
   target: Target,

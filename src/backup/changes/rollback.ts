@@ -8,8 +8,9 @@ import { listBlobLists, listsAfter } from "./blob-lists.ts";
 import { changeMs, listChanges, verifyChanges } from "./change-file.ts";
 
 /**
- * Returns a snapshot's last saved state if that has changes which the cluster lacks, as after its disks were put back from a
- * copy. The older state of the cluster must not quietly supersede it. Rejects with DONT_KNOW if too few nodes respond.
+ * Returns a snapshot's last saved state if that has changes which the cluster lacks, as after its disks were put back
+ * from a copy. The older state of the cluster must not quietly supersede it. Rejects with DONT_KNOW if too few nodes
+ * respond.
  */
 export async function findRollback(
   cask: Cask,

@@ -4,8 +4,8 @@ import { hasData, hashesIn, isMultipart, type Line } from "../lines.ts";
 import type { ListedObject } from "../listing.ts";
 
 /**
- * Versions that a file in the target names. Pruning keeps their contents, so a round need not ask for them when it lists
- * them again. It remembers versions rather than contents, so that the target is asked about each new upload.
+ * Versions that a file in the target names. Pruning keeps their contents, so a round need not ask for them when it
+ * lists them again. It remembers versions rather than contents, so that the target is asked about each new upload.
  */
 export class SavedVersions {
   private readonly digests = new KeyTable();

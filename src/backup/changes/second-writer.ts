@@ -2,9 +2,10 @@
  * Tells a second writer from a rollback of the disks.
  *
  * A clone of a cluster's drives has the same history, so the target's snapshots count as its own. From then on, each of
- * the two saves states that the other lacks. One such state alone looks exactly as if the disks had been put back from a
- * copy, and the remedy for that is to restore it. Here, that would overwrite production with the data of its clone. The
- * difference is the order: after a rollback, the lost history has ended, while a clone's goes on beside the cluster's own.
+ * the two saves states that the other lacks. One such state alone looks exactly as if the disks had been put back from
+ * a copy, and the remedy for that is to restore it. Here, that would overwrite production with the data of its clone.
+ * The difference is the order: after a rollback, the lost history has ended, while a clone's goes on beside the
+ * cluster's own.
  */
 
 import type { Cask } from "../../client/cask-on-node.ts";
@@ -24,8 +25,8 @@ export class SecondWriterFound extends CaskError {
 }
 
 /**
- * Whether a state comes from a start of a node that this cluster has never heard of. A state that is merely ahead does not
- * count, because a member may have saved it and died before its last change was replicated.
+ * Whether a state comes from a start of a node that this cluster has never heard of. A state that is merely ahead does
+ * not count, because a member may have saved it and died before its last change was replicated.
  */
 export async function isForeign(cask: Cask, position: Vector | undefined): Promise<boolean> {
   if (!position) return false;
@@ -42,8 +43,8 @@ export async function isOvertaken(cask: Cask, target: Target, own: readonly Cata
 }
 
 /**
- * Whether the cluster has gone further in a series of changes that a state knows. The drives were then copied from under
- * one of its running nodes. Disks that are put back from a copy end each such series, and begin new ones.
+ * Whether the cluster has gone further in a series of changes that a state knows. The drives were then copied from
+ * under one of its running nodes. Disks that are put back from a copy end each such series, and begin new ones.
  */
 async function hasOutrun(cask: Cask, position: Vector): Promise<boolean> {
   for (const [series, number] of Object.entries(position)) {

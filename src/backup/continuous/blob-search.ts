@@ -23,8 +23,8 @@ export interface SearchScope {
 }
 
 /**
- * Lists all replicas to find the standalone blobs that the backup lacks. It also reports the saved ones that the cluster
- * lacks: they have no metadata, so nothing else reveals that disks were put back from before their upload.
+ * Lists all replicas to find the standalone blobs that the backup lacks. It also reports the saved ones that the
+ * cluster lacks: they have no metadata, so nothing else reveals that disks were put back from before their upload.
  */
 export async function searchUnsavedBlobs(
   { cask, target, signal }: RoundContext,

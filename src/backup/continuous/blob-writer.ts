@@ -68,7 +68,10 @@ export class BlobWriter {
     return this.sending.problem ?? this.searches.problem;
   }
 
-  /** Whether blobs are being sent, or that has failed and no round has learned it yet. Pruning must spare them until then. */
+  /**
+   * Whether blobs are being sent, or that has failed and no round has learned it yet. Pruning must spare them until
+   * then.
+   */
   get needsReservations(): boolean {
     return this.sending.running !== undefined || (this.sent !== undefined && this.hasFailed);
   }
@@ -79,9 +82,9 @@ export class BlobWriter {
   }
 
   /**
-   * Saves the blobs that were acknowledged before `atMs`, which must have passed. `snapshot` is the cluster's newest one.
-   * Returns whether a list was written since the last call, and rejects if that failed.
-   * If no blob is new, it sends the target no request.
+   * Saves the blobs that were acknowledged before `atMs`, which must have passed. `snapshot` is the cluster's newest
+   * one. Returns whether a list was written since the last call, and rejects if that failed. If no blob is new, it
+   * sends the target no request.
    */
   async save(context: RoundContext, snapshot: CatalogEntry, atMs: number): Promise<boolean> {
     this.checkProgress(context.clock.nowMs());
@@ -161,7 +164,9 @@ export class BlobWriter {
     return hasAllMembers;
   }
 
-  /** Starts afresh if the target has lost files, as when its disk was swapped, or if the operator has accepted a loss. */
+  /**
+   * Starts afresh if the target has lost files, as when its disk was swapped, or if the operator has accepted a loss.
+   */
   private async followTarget({ target, clock }: RoundContext, snapshot: CatalogEntry): Promise<void> {
     const former = this.snapshot ?? snapshot;
     const isNewSnapshot = snapshot.name !== former.name;

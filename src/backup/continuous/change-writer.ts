@@ -56,7 +56,9 @@ export interface SavedChanges {
 interface Head extends ListingPosition {
   /** That file and its ancestors, the oldest first. */
   readonly chain: readonly ChangeFile[];
-  /** The target may have other settings than `digest` says, so the next round must write a file even without a change. */
+  /**
+   * The target may have other settings than `digest` says, so the next round must write a file even without a change.
+   */
   readonly isInDoubt: boolean;
 }
 
@@ -65,8 +67,8 @@ interface Probe extends ListingPosition {
 }
 
 /**
- * Writes the change files of one snapshot. Its first file builds on the snapshot alone, and is written even if nothing has
- * changed. So it supersedes all that other runners have left, including broken chains.
+ * Writes the change files of one snapshot. Its first file builds on the snapshot alone, and is written even if nothing
+ * has changed. So it supersedes all that other runners have left, including broken chains.
  */
 export class ChangeWriter {
   private readonly snapshot: CatalogEntry;
@@ -82,7 +84,10 @@ export class ChangeWriter {
     this.snapshotPosition = position;
   }
 
-  /** Saves all changes so far, and sends the target no request if there are none. Rejects with CURSOR_EXPIRED if that needs a new snapshot. */
+  /**
+   * Saves all changes so far, and sends the target no request if there are none. Rejects with CURSOR_EXPIRED if that
+   * needs a new snapshot.
+   */
   async save(context: RoundContext): Promise<SavedChanges> {
     const { cask, target, clock, onNote } = context;
     const probe = await this.probe(context);
@@ -91,7 +96,8 @@ export class ChangeWriter {
       this.head = { ...head, position: probe.position };
       return { unreadable: 0, hasVersions: false };
     }
-    // Even a write that fails may store its file. If a setting then returns to its former value, that file must not stay the newest.
+    // Even a write that fails may store its file. If a setting then returns to its former value, that file must not
+    // stay the newest.
     if (head) this.head = { ...head, isInDoubt: true };
     const work = (lock: Lock) => {
       const write = () => ClusterLists.use(cask, (lists) => this.writeFile(context, { lock, lists, probe }));
@@ -100,7 +106,9 @@ export class ChangeWriter {
     return Lock.hold(target, "backup", clock, work, context.shared.locks);
   }
 
-  /** Whether there is nothing to save, and the target still has this writer's last file. Sends it at most one request. */
+  /**
+   * Whether there is nothing to save, and the target still has this writer's last file. Sends it at most one request.
+   */
   async isUpToDate(context: RoundContext): Promise<boolean> {
     const { head } = this;
     const probe = head && (await probeSince(context.cask, head.position).catch(ignoring("CURSOR_EXPIRED")));
@@ -115,7 +123,9 @@ export class ChangeWriter {
     }
   }
 
-  /** Finds out whether anything has changed since the head, or since the snapshot if the node can't go on from the head. */
+  /**
+   * Finds out whether anything has changed since the head, or since the snapshot if the node can't go on from the head.
+   */
   private async probe(context: RoundContext): Promise<Probe> {
     try {
       if (this.head) return await probeSince(context.cask, this.head.position);
@@ -196,8 +206,8 @@ export class ChangeWriter {
     shared.lastWritten.set("changes", changePath(written));
     if (isPartial) return saved;
     for await (const line of lines) this.savedVersions.add(line);
-    // The head advances only to the probe, which preceded the time in the file's name. Changes after that time are saved
-    // again by the next round, because a second runner may have written a file with a later name that lacks them.
+    // The head advances only to the probe, which preceded the time in the file's name. Changes after that time are
+    // saved again by the next round, because a second runner may have written a file with a later name that lacks them.
     this.head = {
       chain: [...(base?.chain ?? []), file],
       position: probe.position,

@@ -70,7 +70,10 @@ type CatchUp =
   /** No changes can be saved without a new snapshot. */
   | { readonly state: "blocked"; readonly problem: string; readonly seesSecondWriter?: boolean };
 
-/** The rounds of a continuous backup. Each saves the changes and new blobs, and starts a snapshot or pruning if that is due. */
+/**
+ * The rounds of a continuous backup. Each saves the changes and new blobs, and starts a snapshot or pruning if that is
+ * due.
+ */
 export class Rounds {
   private readonly roundBacklog = new Backlog();
   private readonly options: RoundsOptions;
@@ -124,8 +127,9 @@ export class Rounds {
   }
 
   /**
-   * This process may have the last copy of a lost key file, so it logs the text, which is useless without the password. It
-   * does not write the file back: the target may be an unmounted disk, or may hide a newer key file behind a false 404.
+   * This process may have the last copy of a lost key file, so it logs the text, which is useless without the password.
+   * It does not write the file back: the target may be an unmounted disk, or may hide a newer key file behind a
+   * false 404.
    */
   private rescueKeyFile(error: KeyFileLost): CaskError {
     if (error.text !== undefined) {
@@ -194,9 +198,9 @@ export class Rounds {
   }
 
   /**
-   * An idle round sends the target one request. A second writer may show among the snapshots or among the change files, so
-   * idle rounds list the two in turns. Returns the last inventory if it is the turn of the change files, and if neither they
-   * nor the cluster have anything new.
+   * An idle round sends the target one request. A second writer may show among the snapshots or among the change files,
+   * so idle rounds list the two in turns. Returns the last inventory if it is the turn of the change files, and if
+   * neither they nor the cluster have anything new.
    */
   private async inventoryIfQuiet(round: Round): Promise<Inventory | undefined> {
     const { inventory, quietSince } = this;
@@ -234,11 +238,11 @@ export class Rounds {
   }
 
   /**
-   * A server that has lost its disks, or a test cluster with production's settings, must not add its state to the backup.
-   * And an empty target that had a backup before is probably a disk that is not mounted.
+   * A server that has lost its disks, or a test cluster with production's settings, must not add its state to the
+   * backup. And an empty target that had a backup before is probably a disk that is not mounted.
    *
-   * A restore is advised only to a cluster that has never saved anything here. In any other, it would bring back removed
-   * access keys and deleted objects.
+   * A restore is advised only to a cluster that has never saved anything here. In any other, it would bring back
+   * removed access keys and deleted objects.
    */
   private assertMayWrite({ hasFormatMarker, catalog, own }: Inventory, isNewTarget: boolean): void {
     const isEmpty = catalog.length === 0 && !hasFormatMarker;
@@ -340,8 +344,8 @@ export class Rounds {
   }
 
   /**
-   * A target that refuses writes may be full. If it is down instead, the round's own error says so. What this round has sent
-   * always stays. What earlier attempts have sent goes only if the target says that it is full.
+   * A target that refuses writes may be full. If it is down instead, the round's own error says so. What this round has
+   * sent always stays. What earlier attempts have sent goes only if the target says that it is full.
    */
   private async makeRoom(round: Round, inventory: Inventory, error: Error): Promise<void> {
     await this.pruneIfDue(round, inventory, { keepsUnnamed: !isTargetFull(error) });
@@ -381,8 +385,8 @@ export class Rounds {
   }
 
   /**
-   * Ends a sentence that advises a command. The server's settings are usually not in the operator's shell. Credentials alone
-   * may not do: without the server's AWS_ENDPOINT_URL, the command would go to Amazon.
+   * Ends a sentence that advises a command. The server's settings are usually not in the operator's shell. Credentials
+   * alone may not do: without the server's AWS_ENDPOINT_URL, the command would go to Amazon.
    */
   private neededVariables(): string {
     const names: string[] = [];
@@ -409,8 +413,9 @@ async function listSnapshotFolder(target: Target): Promise<Pick<Inventory, "path
 }
 
 /**
- * Returns the time of a new change file as `saved_until`, so that a restore finds that file with `--at`. If a snapshot has
- * appeared meanwhile, another runner may have continued it at an earlier time. Then only the round's start is certain.
+ * Returns the time of a new change file as `saved_until`, so that a restore finds that file with `--at`. If a snapshot
+ * has appeared meanwhile, another runner may have continued it at an earlier time. Then only the round's start is
+ * certain.
  */
 async function confirmedTime(
   { target }: Round,

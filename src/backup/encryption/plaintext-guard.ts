@@ -9,12 +9,13 @@ import type { Target } from "../target.ts";
  * Rejects with BAD_CONFIG rather than let a command without a password write to the target that the cluster encrypts.
  * `target` is a `PlaintextTarget`, and `label` its `targetLabel`.
  *
- * An empty target takes the form of its first backup, and an operator's shell rarely has the server's password. The command
- * would send everything in plaintext, and the server could not continue that backup.
+ * An empty target takes the form of its first backup, and an operator's shell rarely has the server's password. The
+ * command would send everything in plaintext, and the server could not continue that backup.
  *
  * An S3 server has many addresses, so only the key file shows whether the same bucket and prefix at another address are
  * another target: the cluster sees that file, and this target lacks it. The cluster's own name for its target is always
- * refused, because the target may have been emptied since the last round. A plaintext backup that exists may be continued.
+ * refused, because the target may have been emptied since the last round. A plaintext backup that exists may be
+ * continued.
  */
 export async function assertMayBePlaintext(target: Target, label: string, encrypted: EncryptedBackup): Promise<void> {
   const isNamesake = (await locationOf(label)) === (await locationOf(encrypted.target));
@@ -37,7 +38,10 @@ export async function assertMayBePlaintext(target: Target, label: string, encryp
   throw new CaskError("BAD_CONFIG", sentences.join(". "));
 }
 
-/** Leaves out what can differ between two names of one target: the address of an S3 server, symbolic links and bind mounts. */
+/**
+ * Leaves out what can differ between two names of one target: the address of an S3 server, symbolic links and bind
+ * mounts.
+ */
 async function locationOf(label: string): Promise<string> {
   if (label.startsWith("s3://")) return label.replace(/ at \S+$/, "");
   const parent = dirname(label);

@@ -38,7 +38,10 @@ export class AccessGuard {
     }
   }
 
-  /** Whether the bucket would let anonymous clients read the object who could not in the backup. The ACL `private` prevents that. */
+  /**
+   * Whether the bucket would let anonymous clients read the object who could not in the backup. The ACL `private`
+   * prevents that.
+   */
   wouldPublish(object: GuardedObject): boolean {
     const policies = this.buckets.get(object.bucket);
     if (!policies) return false;
@@ -72,7 +75,9 @@ function isOnSender({ conditionKey }: Condition): boolean {
   return conditionKey === "client" || conditionKey === "isSecure";
 }
 
-/** Whether each sender of `some` is certainly among `all`. Conditions that are spelled differently count as unrelated. */
+/**
+ * Whether each sender of `some` is certainly among `all`. Conditions that are spelled differently count as unrelated.
+ */
 function areAmong(some: readonly Senders[], all: readonly Senders[]): boolean {
   return some.every((narrow) => all.some((wide) => wide.every((condition) => narrow.includes(condition))));
 }

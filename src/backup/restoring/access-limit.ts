@@ -1,11 +1,12 @@
 /**
  * Keeps the restore of an older state from bringing back access that was taken away later.
  *
- * A recovery may need older states, for objects that the newest one lacks. But a cluster that has lost its metadata does not
- * know what it had revoked: to it, a removed access key is merely missing. Only the later state in the backup shows that.
+ * A recovery may need older states, for objects that the newest one lacks. But a cluster that has lost its metadata
+ * does not know what it had revoked: to it, a removed access key is merely missing. Only the later state in the backup
+ * shows that.
  *
- * The later state may just as well be the work of an intruder, and a restore can't tell. So it is used only to leave things
- * out and to restrict them. Nothing that it grants is ever installed in place of what the older state has.
+ * The later state may just as well be the work of an intruder, and a restore can't tell. So it is used only to leave
+ * things out and to restrict them. Nothing that it grants is ever installed in place of what the older state has.
  */
 
 import { strictest } from "../../buckets/restrictions.ts";
@@ -61,16 +62,16 @@ export class AccessLimit {
   }
 
   /**
-   * Returns a bucket's saved settings with the restrictions of both states, and the grants that both have. A bucket that was
-   * deleted later may have been closed before that, so it gets no grant. Throws as `strictest` does.
+   * Returns a bucket's saved settings with the restrictions of both states, and the grants that both have. A bucket
+   * that was deleted later may have been closed before that, so it gets no grant. Throws as `strictest` does.
    */
   restrict(bucket: string, saved: BucketSettings): BucketSettings {
     return { ...saved, ...strictest(bucket, saved, this.access.buckets.get(bucket) ?? DEFAULTS) };
   }
 
   /**
-   * Calls must come in the order of buckets and object keys. Deleting an object takes nobody's access away, so one that the
-   * later state lacks may have any ACL.
+   * Calls must come in the order of buckets and object keys. Deleting an object takes nobody's access away, so one that
+   * the later state lacks may have any ACL.
    */
   async aclsOf(location: ObjectLocation): Promise<AclLimit> {
     if (!this.objects) return () => undefined;

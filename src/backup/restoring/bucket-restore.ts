@@ -94,7 +94,10 @@ export class BucketRestore {
     run.note(`${bucket} ${difference}; ${advice}`);
   }
 
-  /** Such a setting may be what caused the loss, and would then also delete what the restore of an older state brings back. */
+  /**
+   * Such a setting may be what caused the loss, and would then also delete what the restore of an older state brings
+   * back.
+   */
   private noteDeletingSettings(bucket: string, former: BucketSettings): void {
     const { ttlSeconds, maxBytes, lifecycle } = this.states.cluster.get(bucket);
     const brought: string[] = [];

@@ -32,8 +32,8 @@ export async function chooseLimit(run: RestoreRun, question: LimitQuestion): Pro
 }
 
 /**
- * For compatibility, a state that is named with `replace` comes back as it was if the cluster has nothing. The cluster has
- * something once that restore has begun. So it remembers the state, and the same command goes on as it began.
+ * For compatibility, a state that is named with `replace` comes back as it was if the cluster has nothing. The cluster
+ * has something once that restore has begun. So it remembers the state, and the same command goes on as it began.
  */
 async function isWantedAsItWas(run: RestoreRun, { found, info, cluster }: LimitQuestion): Promise<boolean> {
   const { snapshot, atMs, replace } = run.options;

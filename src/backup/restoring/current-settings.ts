@@ -203,8 +203,8 @@ function withHistoryOf({ versioning, objectLock }: BucketSettings, saved: Bucket
 }
 
 /**
- * Returns the settings that somebody gave a bucket after its creation, apart from those about access. After the loss of a
- * cluster, CASK_BUCKETS or an init script creates and configures the bucket before a restore can.
+ * Returns the settings that somebody gave a bucket after its creation, apart from those about access. After the loss of
+ * a cluster, CASK_BUCKETS or an init script creates and configures the bucket before a restore can.
  */
 function explicitSettingsOf(now: BucketSettings): Partial<BucketSettings> {
   const { createdMs, quotaBytes, keep } = now;
@@ -222,7 +222,10 @@ function explicitSettingsOf(now: BucketSettings): Partial<BucketSettings> {
   return Object.fromEntries(explicit);
 }
 
-/** Versioning would keep what a bucket's own `ttl` or size limit is meant to free. Object lock excludes suspended versioning. */
+/**
+ * Versioning would keep what a bucket's own `ttl` or size limit is meant to free. Object lock excludes suspended
+ * versioning.
+ */
 function areCompatible(now: BucketSettings, saved: BucketSettings): boolean {
   const gainsVersioning = !now.versioning && saved.versioning;
   if (gainsVersioning && (now.ttlSeconds || now.maxBytes)) return false;

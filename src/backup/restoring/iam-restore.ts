@@ -1,8 +1,8 @@
 /**
  * Restores access keys and policies. Each one comes back exactly as the state has it, or is left out and named.
  *
- * What a key allows also depends on its policies and, for a service account, on its parent. If one of those is not as the
- * state has it, the key would come back as something that it never was, so it is left out too.
+ * What a key allows also depends on its policies and, for a service account, on its parent. If one of those is not as
+ * the state has it, the key would come back as something that it never was, so it is left out too.
  */
 
 import { hasCode } from "../../core/errors.ts";
@@ -34,7 +34,10 @@ export class IamRestore {
     this.states = states;
   }
 
-  /** Without the option `keys`, it only says what that would restore. One at a time, because users precede their accounts. */
+  /**
+   * Without the option `keys`, it only says what that would restore. One at a time, because users precede their
+   * accounts.
+   */
   async restoreAll(): Promise<void> {
     const { saved, cluster, limit } = this.states;
     // A stored policy overrides the built-in one of its name, so it matters even to a state that lacks it.

@@ -5,12 +5,12 @@ import type { IamStates } from "./iam-restore.ts";
 import type { RestoreRun } from "./restore-run.ts";
 
 /**
- * Makes the cluster's access keys and policies exactly those of a state. Each step compares with the cluster first, so a
- * repetition does only what is still to be done.
+ * Makes the cluster's access keys and policies exactly those of a state. Each step compares with the cluster first, so
+ * a repetition does only what is still to be done.
  *
- * The order keeps every step within what the cluster or the state allows. Keys that the state lacks go first, before a policy
- * of theirs can get a wider text. A key returns only once its policies have. Other policies that the state lacks go last,
- * because the cluster refuses to remove one that is attached.
+ * The order keeps every step within what the cluster or the state allows. Keys that the state lacks go first, before a
+ * policy of theirs can get a wider text. A key returns only once its policies have. Other policies that the state lacks
+ * go last, because the cluster refuses to remove one that is attached.
  */
 export class IamRollback {
   private readonly run: RestoreRun;
@@ -35,7 +35,8 @@ export class IamRollback {
     }
     for (const policy of saved.policies.values()) await this.restorePolicy(policy);
     const added = [...this.policies.keys()].filter((name) => !saved.policies.has(name));
-    // If a saved key has a policy that the state does not store, it means the built-in one, which the cluster has overridden.
+    // If a saved key has a policy that the state does not store, it means the built-in one, which the cluster has
+    // overridden.
     const attached = new Set([...saved.keys.values()].flatMap(({ policies = [] }) => policies));
     for (const name of added) if (attached.has(name)) await this.removePolicy(name);
     for (const key of saved.keys.values()) await this.restoreKey(key);

@@ -160,8 +160,8 @@ export class ObjectRestore {
   }
 
   /**
-   * Returns false if the object would exceed a `max_bytes` that is lower than the state's own. The bucket would then evict
-   * what is restored, or objects that are in no backup.
+   * Returns false if the object would exceed a `max_bytes` that is lower than the state's own. The bucket would then
+   * evict what is restored, or objects that are in no backup.
    */
   private reserveRoom(saved: SavedObject, replaced: ListedObject | null): boolean {
     const { run } = this;
@@ -178,7 +178,9 @@ export class ObjectRestore {
     return false;
   }
 
-  /** Without `replace`, the write is conditional, because an object that was uploaded since the listing is newer too. */
+  /**
+   * Without `replace`, the write is conditional, because an object that was uploaded since the listing is newer too.
+   */
   private async makeCurrent(saved: SavedObject, access: ObjectAccess, isPlaced: boolean): Promise<Outcome> {
     const { current } = access;
     const send = (expected: string | undefined, detail = "") => {
@@ -232,7 +234,10 @@ interface Sending {
   readonly version: VersionRole;
 }
 
-/** Whether the cluster has the object as it was saved, or with the stricter ACL that an earlier run has given it, which is named. */
+/**
+ * Whether the cluster has the object as it was saved, or with the stricter ACL that an earlier run has given it, which
+ * is named.
+ */
 function isRestoredAs(saved: SavedObject, current: ListedObject, access: ObjectAccess): boolean {
   if (isSame(saved, current)) return true;
   const acl = access.aclFor(restoredFormOf(saved), { id: saved.id, isCurrent: true });

@@ -1,8 +1,8 @@
 /**
  * Hands each line of a saved state to the part that restores it. All parts keep three rules:
  *
- * 1. A key, a policy or an object's content comes back as the state has it, or is left out and named. A bucket or an ACL may
- *    come back more restricted, and is then named too.
+ * 1. A key, a policy or an object's content comes back as the state has it, or is left out and named. A bucket or an
+ *    ACL may come back more restricted, and is then named too.
  * 2. Only `rollbackAccess` brings back access that a later state has taken away (`access-limit.ts`).
  * 3. Each part compares with the cluster before it writes, so a restore can be interrupted and repeated at any time.
  */

@@ -2,7 +2,10 @@ import type { Cask } from "../../client/cask-on-node.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import type { Target } from "../target.ts";
 
-/** The option of the CLI that messages name, wherever a restore leaves out or keeps access that differs from the state's. */
+/**
+ * The option of the CLI that messages name, wherever a restore leaves out or keeps access that differs from the
+ * state's.
+ */
 export const ROLLBACK_OPTION = "--rollback-access";
 
 export interface RestoreOptions {

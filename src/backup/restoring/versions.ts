@@ -133,21 +133,23 @@ export interface VersionsRestore {
 /**
  * Restores the saved versions of one object key into a bucket that clients may be using.
  *
- * Each version keeps its original order, so it takes its old place in the history, below whatever clients have written since.
- * Whichever version is the latest one here is what readers get, and that makes three things hazardous:
+ * Each version keeps its original order, so it takes its old place in the history, below whatever clients have written
+ * since. Whichever version is the latest one here is what readers get, and that makes three things hazardous:
  *
- * - An older version that arrives alone is current, although it was overwritten or deleted. So the latest one is sent first, and a
- *   restore that ends early has left out only history. If the latest one is damaged, the history is restored nevertheless, and the
- *   operator is told which version readers get.
- * - A saved delete marker that lands on top would hide an object that clients can read. Unless `mayHide` allows that, it is left out.
+ * - An older version that arrives alone is current, although it was overwritten or deleted. So the latest one is sent
+ *   first, and a restore that ends early has left out only history. If the latest one is damaged, the history is
+ *   restored nevertheless, and the operator is told which version readers get.
+ * - A saved delete marker that lands on top would hide an object that clients can read. Unless `mayHide` allows that,
+ *   it is left out.
  * - A lifecycle rule may remove a restored delete marker before the versions below it arrive. See `cover`.
  */
 export async function restoreVersions({ lines }: SavedHistory, restoring: VersionsRestore): Promise<Outcome[]> {
   const { present, settings, mayHide, onUnfit, restoreCurrent, send } = restoring;
   const latest = lines[0] as HistoryLine;
   const isLocked = lines.some(({ version }) => version.retention || version.legalHold);
-  // A bucket without versioning would let each old version overwrite the object. One without object lock would hold a history
-  // whose locks protect nothing. Either gets only the current version, and the operator is told which setting it lacks.
+  // A bucket without versioning would let each old version overwrite the object. One without object lock would hold a
+  // history whose locks protect nothing. Either gets only the current version, and the operator is told which setting
+  // it lacks.
   if (!settings.versioning || (isLocked && !settings.objectLock)) {
     if (isLocked || lines.length > 1) onUnfit(isLocked ? "object lock" : "versioning");
     return latest.kind === "current"
@@ -186,7 +188,9 @@ export async function restoreVersions({ lines }: SavedHistory, restoring: Versio
   return finishLatest(lines, { outcomes, isRepaired }, restoring);
 }
 
-/** Returns the saved version that is the latest one in the cluster, unless that is the latest saved one or a newer one. */
+/**
+ * Returns the saved version that is the latest one in the cluster, unless that is the latest saved one or a newer one.
+ */
 function currentInstead(lines: SavedHistory["lines"], outcomes: readonly Outcome[], present: PresentVersions) {
   const isOnTop = (saved: HistoryLine, index: number) =>
     outcomes[index] === "restored" ? present.areBelow(saved) : present.isLatest(saved);
@@ -209,10 +213,11 @@ interface RestoredHistory {
 /**
  * Once the history is back, makes the latest saved version take effect where it should. Returns the final outcomes.
  *
- * A version that has returned to its old place is not always what readers get. It may lie below a later version or delete marker,
- * or be so old that a lifecycle rule expires it at once. In those cases `restoreCurrent` decides whether the saved object must be
- * added again as a new version. Without `--replace`, it skips an object that is newer, and makes its write conditional on the ETag that
- * it expects, so a client's write in between wins. A delete marker that is sent again keeps its old place, below anything newer.
+ * A version that has returned to its old place is not always what readers get. It may lie below a later version or
+ * delete marker, or be so old that a lifecycle rule expires it at once. In those cases `restoreCurrent` decides whether
+ * the saved object must be added again as a new version. Without `--replace`, it skips an object that is newer, and
+ * makes its write conditional on the ETag that it expects, so a client's write in between wins. A delete marker that is
+ * sent again keeps its old place, below anything newer.
  */
 async function finishLatest(
   lines: SavedHistory["lines"],

@@ -96,9 +96,9 @@ export function mayHaveShrunk(
 }
 
 /**
- * Compares by object key. Objects that have expired or were evicted do not count. New objects replace missing ones of the
- * same bucket, as when an application rotates its keys, and new buckets replace deleted ones. Otherwise, growth hides no loss in
- * another bucket.
+ * Compares by object key. Objects that have expired or were evicted do not count. New objects replace missing ones of
+ * the same bucket, as when an application rotates its keys, and new buckets replace deleted ones. Otherwise, growth
+ * hides no loss in another bucket.
  */
 export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
   const current = new ListingCursor(versionsIn(now.lines));

@@ -45,8 +45,8 @@ export interface FoundSnapshot<T> {
 }
 
 /**
- * Chooses the snapshot and the change files to restore. Rejects with NOT_FOUND or CORRUPT, and with PRECONDITION_FAILED if
- * only a person can choose.
+ * Chooses the snapshot and the change files to restore. Rejects with NOT_FOUND or CORRUPT, and with PRECONDITION_FAILED
+ * if only a person can choose.
  */
 export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): Promise<FoundSnapshot<T>> {
   const catalog = await readCatalog(target);
@@ -148,8 +148,8 @@ async function addsVersions(target: Target, files: readonly ChangeFile[]): Promi
 }
 
 /**
- * Returns the change files that lead to the newest state. While `cask backup` makes a snapshot, the server goes on adding
- * change files to the previous one. Until it has noticed the new snapshot, those files are ahead of it.
+ * Returns the change files that lead to the newest state. While `cask backup` makes a snapshot, the server goes on
+ * adding change files to the previous one. Until it has noticed the new snapshot, those files are ahead of it.
  */
 export function changesFor(chosen: Candidate, candidates: readonly Candidate[]): readonly ChangeFile[] {
   if (chosen.changes.some(isComplete)) return chosen.changes;

@@ -52,8 +52,9 @@ export async function readLaterState<T>(
 /**
  * Returns the newest snapshot, from the restored one on, whose last state the cluster lacks.
  *
- * That need not be the newest of all. A cluster whose disks were put back from a copy goes on saving, and so does one that
- * was rebuilt. Either has its own newest state, and still does not know what was revoked in the one that it has lost.
+ * That need not be the newest of all. A cluster whose disks were put back from a copy goes on saving, and so does one
+ * that was rebuilt. Either has its own newest state, and still does not know what was revoked in the one that it has
+ * lost.
  */
 async function newestLacked(
   { cask, target }: Connections,
@@ -73,8 +74,8 @@ async function newestLacked(
 }
 
 /**
- * Returns a cluster, and then each that was restored from the one before and took its place. A copy does not count if the
- * original went on saving, or if it may be a test copy (`diverged`).
+ * Returns a cluster, and then each that was restored from the one before and took its place. A copy does not count if
+ * the original went on saving, or if it may be a test copy (`diverged`).
  */
 function lineageOf(first: string, all: readonly Candidate[]): string[] {
   const lineage = [first];

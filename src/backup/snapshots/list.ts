@@ -29,7 +29,9 @@ async function counted(target: Target, entry: CatalogEntry): Promise<CatalogEntr
   }
 }
 
-/** Yields the snapshots of each cluster, and the later states that changed any object or blob. Rejects with NOT_FOUND. */
+/**
+ * Yields the snapshots of each cluster, and the later states that changed any object or blob. Rejects with NOT_FOUND.
+ */
 export async function* listRestorePoints(
   target: Target,
   options: TimelineOptions = {},

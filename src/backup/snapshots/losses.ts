@@ -29,8 +29,8 @@ export function lastLoss(own: readonly CatalogEntry[]): CatalogEntry | undefined
 }
 
 /**
- * Whether the last snapshot may lack the record of a loss in small steps. Releases that write no `buckets` look for such
- * a loss only while they prune, and what they have kept must survive until the first snapshot after the upgrade.
+ * Whether the last snapshot may lack the record of a loss in small steps. Releases that write no `buckets` look for
+ * such a loss only while they prune, and what they have kept must survive until the first snapshot after the upgrade.
  */
 export function mayHaveUnrecordedLoss(own: readonly CatalogEntry[]): boolean {
   const last = own.at(-1);
@@ -46,9 +46,9 @@ function sinceLastLoss(own: readonly CatalogEntry[]): CatalogEntry[] {
 }
 
 /**
- * Returns the newest snapshot of which a state lacks more than half, so that a loss in small steps adds up. Snapshots from
- * before the last loss don't count, because they would reveal that same loss again every day. The snapshot
- * named `suspect` is compared even if its totals give no reason to.
+ * Returns the newest snapshot of which a state lacks more than half, so that a loss in small steps adds up. Snapshots
+ * from before the last loss don't count, because they would reveal that same loss again every day. The snapshot named
+ * `suspect` is compared even if its totals give no reason to.
  */
 export async function findMuchLarger(
   target: Target,
@@ -78,8 +78,8 @@ export const SECOND_WRITER =
   "Remove CASK_BACKUP and any backup job from the clone";
 
 /**
- * Describes the states that the cluster has lost by a rollback of its disks. Returns none beside a second writer, because
- * they may be that one's states.
+ * Describes the states that the cluster has lost by a rollback of its disks. Returns none beside a second writer,
+ * because they may be that one's states.
  */
 export function describeRollbacks(own: readonly CatalogEntry[]): string[] {
   if (lastSecondWriterReport(own)) return [];

@@ -70,8 +70,9 @@ interface PredecessorComparison extends Comparison {
 }
 
 /**
- * Returns the state of another cluster that this one continues. A restore prefers the successor without asking, so a test
- * cluster must not pass for one: its first snapshot needs all objects of that state unchanged, or the operator's word.
+ * Returns the state of another cluster that this one continues. A restore prefers the successor without asking, so a
+ * test cluster must not pass for one: its first snapshot needs all objects of that state unchanged, or the operator's
+ * word.
  */
 function originOf(
   { previous, lastChanges, hasAll }: PredecessorComparison,

@@ -38,7 +38,10 @@ export class Offers {
     if (history) throw question(LOSS, this.describeLoss(entry, history));
   }
 
-  /** Returns the error that offers the newest state of each cluster, the latest first, and those before its loss if it had one. */
+  /**
+   * Returns the error that offers the newest state of each cluster, the latest first, and those before its loss if it
+   * had one.
+   */
   async askForCluster(newest: readonly Candidate[]): Promise<CaskError> {
     const { target } = this;
     const lines: string[] = [];
@@ -87,9 +90,9 @@ export class Offers {
   }
 
   /**
-   * Lists the states in the order in which they must be restored, which is the newest first. A restore changes no bucket
-   * setting, access key or lock that exists, so whichever state comes first decides them. A cluster has its own newest state
-   * already, so there that one comes last.
+   * Lists the states in the order in which they must be restored, which is the newest first. A restore changes no
+   * bucket setting, access key or lock that exists, so whichever state comes first decides them. A cluster has its own
+   * newest state already, so there that one comes last.
    */
   private describeLoss(entry: Candidate, { beforeLoss, points }: LossHistory): string[] {
     const newestFirst = beforeLoss.toSorted((a, b) => points.indexOf(b.point) - points.indexOf(a.point));

@@ -5,8 +5,8 @@
  * cluster remembers them for good, and passes them on to each new drive, while a restore does not carry them over. So a
  * cluster that knows one of them has made the snapshot, even if all its drives were replaced since.
  *
- * The drives say less. One that has survived the loss of the metadata belongs to a cluster that knows none of its former
- * objects, keys and restrictions, and that needs a restore just as a new one does.
+ * The drives say less. One that has survived the loss of the metadata belongs to a cluster that knows none of its
+ * former objects, keys and restrictions, and that needs a restore just as a new one does.
  */
 
 import type { Cask } from "../../client/cask-on-node.ts";
@@ -23,8 +23,8 @@ export interface RunningCluster {
 }
 
 /**
- * Returns the `cluster` of the snapshots that the running cluster has made, or undefined if it has made none. Rejects with
- * DONT_KNOW if too few nodes respond to tell.
+ * Returns the `cluster` of the snapshots that the running cluster has made, or undefined if it has made none. Rejects
+ * with DONT_KNOW if too few nodes respond to tell.
  */
 export async function findOwnCluster(
   { cask, volumes }: RunningCluster,

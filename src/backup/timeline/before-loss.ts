@@ -25,7 +25,9 @@ export interface PointBeforeLoss {
 }
 
 export interface LossHistory {
-  /** The best one first. There are several if no single state has everything, as when uploads went on during the loss. */
+  /**
+   * The best one first. There are several if no single state has everything, as when uploads went on during the loss.
+   */
   readonly beforeLoss: readonly PointBeforeLoss[];
   /** The last restore point of each snapshot, by its name. */
   readonly lastPoints: ReadonlyMap<string, RestorePoint>;

@@ -58,7 +58,10 @@ export async function readAliases(call: Call): Promise<Map<string, Alias>> {
   return all;
 }
 
-/** Reads `http://KEY:SECRET[:TOKEN]@HOST`, which is not percent-encoded. Only its length tells a token from a secret's end. */
+/**
+ * Reads `http://KEY:SECRET[:TOKEN]@HOST`, which is not percent-encoded. Only its length tells a token from a secret's
+ * end.
+ */
 function aliasIn(text: string): Alias {
   const [, scheme, accessKey = "", secretKey = "", sessionToken, host] =
     /^(\w+:\/\/)(.*?):(.*?)(?::([^:@]{64,}))?@([^@]*)$/.exec(text) ?? [];

@@ -162,8 +162,8 @@ function parseWholeCredentials(text: string): Environment {
 }
 
 /**
- * With its comment, `MINIO_VOLUMES="/data" # disk` would name three empty drives. A credential may contain any character,
- * so only its closing quote shows that a comment follows.
+ * With its comment, `MINIO_VOLUMES="/data" # disk` would name three empty drives. A credential may contain any
+ * character, so only its closing quote shows that a comment follows.
  */
 function withoutComment(name: string, value: string): string {
   if (CREDENTIAL.test(name)) return /^("[^"]*"|'[^']*')(\s+#|#[^"']*$)/.exec(value)?.[1] ?? value;

@@ -70,7 +70,10 @@ async function selectionIn({ context, req }: ObjectExchange): Promise<Pick<Selec
   throw new CaskError("BAD_REQUEST", "selection: expected lists of names in files and folders");
 }
 
-/** Maps object keys to the ids of their current versions. Runs before the response begins, so that a refusal can say why. */
+/**
+ * Maps object keys to the ids of their current versions. Runs before the response begins, so that a refusal can say
+ * why.
+ */
 async function namesIn(
   { context: { objects, access }, req }: ObjectExchange,
   { bucket, prefix, ...chosen }: Selection,

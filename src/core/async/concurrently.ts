@@ -1,6 +1,6 @@
 /**
- * Works on several items of a list at once. Use `forEachOf` unless the results are needed in order: with `inOrder`, one slow
- * item holds up those behind it, because their results must be kept until its turn.
+ * Works on several items of a list at once. Use `forEachOf` unless the results are needed in order: with `inOrder`, one
+ * slow item holds up those behind it, because their results must be kept until its turn.
  */
 
 /** Works on `count` items at a time. After a failure it begins no more, and rejects when the others have ended. */

@@ -11,8 +11,8 @@ const LAG_MS = 10;
 const STRETCH_MAX = 12;
 
 /**
- * Returns a clock whose timers don't count the time in which the event loop lags. A disk operation takes several turns of
- * that loop, so a process that lacks CPU time would take its disk for a hanging one.
+ * Returns a clock whose timers don't count the time in which the event loop lags. A disk operation takes several turns
+ * of that loop, so a process that lacks CPU time would take its disk for a hanging one.
  */
 export function patient(clock: Clock): Clock {
   if (!clock.mayLag) return clock;

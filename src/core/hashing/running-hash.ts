@@ -1,9 +1,14 @@
 import type { Hash } from "node:crypto";
 import { type Hasher, hasherOf } from "./hashers.ts";
 
-/** The hash of a stream, computed on this thread or on another. Wait for each call before the next. Digests are hexadecimal. */
+/**
+ * The hash of a stream, computed on this thread or on another. Wait for each call before the next. Digests are
+ * hexadecimal.
+ */
 export interface RunningHash {
-  /** `cuts`: offsets in `bytes` at which one message ends and the next begins. Returns the digests of those that end. */
+  /**
+   * `cuts`: offsets in `bytes` at which one message ends and the next begins. Returns the digests of those that end.
+   */
   update(bytes: Uint8Array, cuts?: readonly number[]): Promise<string[]>;
   /** Ends the hash. */
   digest(): Promise<string>;

@@ -6,7 +6,9 @@ import { totalmem } from "node:os";
 import { KIB, MIB } from "../limits.ts";
 import { cgroupLimits, type ReadText } from "./cgroups.ts";
 
-/** The pages of Node.js that a busy node runs. They count toward the budget of each node, but a machine holds them once. */
+/**
+ * The pages of Node.js that a busy node runs. They count toward the budget of each node, but a machine holds them once.
+ */
 export const PROGRAM_BYTES = 40 * MIB;
 
 const SUPERVISOR_BYTES = 32 * MIB;
@@ -17,11 +19,15 @@ export const BACKUP_BYTES = 128 * MIB;
 /** The least budget of a node that has no clients of its own. */
 export const SMALLEST_BYTES = 128 * MIB;
 
-/** A busy node needs this much with the smallest sizes. They grow from here, and are the largest from AMPLE_BYTES on. */
+/**
+ * A busy node needs this much with the smallest sizes. They grow from here, and are the largest from AMPLE_BYTES on.
+ */
 const BUSY_BYTES = 176 * MIB;
 const AMPLE_BYTES = 1_024 * MIB;
 
-/** A thread takes 10 to 20 MiB. A small budget gets a hash thread first, because that gains more than the read thread. */
+/**
+ * A thread takes 10 to 20 MiB. A small budget gets a hash thread first, because that gains more than the read thread.
+ */
 const HASH_THREAD_MIN_BYTES = 192 * MIB;
 const READ_THREAD_MIN_BYTES = 256 * MIB;
 
@@ -116,7 +122,10 @@ export function setBudget(bytes: number): void {
   current = sizesFor(bytes);
 }
 
-/** Shrinks the sizes for an index with so many replicas, and returns whether that has grown. They grow again only at a restart. */
+/**
+ * Shrinks the sizes for an index with so many replicas, and returns whether that has grown. They grow again only at a
+ * restart.
+ */
 export function reserveForIndex(replicaCount: number): boolean {
   const indexBytes = INDEX_STEP_BYTES * Math.floor((replicaCount * INDEX_ENTRY_BYTES) / INDEX_STEP_BYTES);
   if (indexBytes <= current.indexBytes) return false;
@@ -130,7 +139,9 @@ export interface MachineBudget {
   readonly source: string;
 }
 
-/** `configuredBytes`: CASK_MEMORY. Without it, the budget is the limit of the container, or else the machine's memory. */
+/**
+ * `configuredBytes`: CASK_MEMORY. Without it, the budget is the limit of the container, or else the machine's memory.
+ */
 export function machineBudget(configuredBytes: number | undefined, read?: ReadText): MachineBudget {
   if (configuredBytes !== undefined) return { bytes: configuredBytes, source: "CASK_MEMORY" };
   let lowest = { bytes: totalmem(), source: "the machine's memory" };

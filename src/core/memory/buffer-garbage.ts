@@ -24,8 +24,9 @@ export function processHeap(): Heap {
 }
 
 /**
- * Collects garbage whenever buffers have grown by `maxBytes`, until the process ends. V8 itself lets them grow by 64 MiB
- * under any limit, and malloc seldom returns that memory. A full collection follows only if a quick one has not helped.
+ * Collects garbage whenever buffers have grown by `maxBytes`, until the process ends. V8 itself lets them grow by 64
+ * MiB under any limit, and malloc seldom returns that memory. A full collection follows only if a quick one has not
+ * helped.
  */
 export function limitBufferGarbage(heap: Heap, maxBytes: number, clock: Clock): void {
   let lastBytes = heap.bufferBytes();

@@ -50,8 +50,8 @@ export class BufferWriter {
 
   /**
    * Lets a system call append up to `maxBytes`, and then seals the buffer, or discards it if `read` rejects. `read`
-   * resolves with the part that it has filled. Meanwhile, `discard` has no effect, so that the memory is not reused while
-   * the system writes into it.
+   * resolves with the part that it has filled. Meanwhile, `discard` has no effect, so that the memory is not reused
+   * while the system writes into it.
    */
   async fillAndSeal(maxBytes: number, read: (into: Buffer) => Promise<Uint8Array>): Promise<Buffer> {
     const memory = this.#memoryFor(maxBytes);

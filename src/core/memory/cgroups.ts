@@ -1,6 +1,6 @@
 /**
- * The memory limits that Linux control groups put on this process. `process.constrainedMemory()` would take a reservation
- * for a limit, and miss the limit of a parent, such as a systemd slice or an ECS task.
+ * The memory limits that Linux control groups put on this process. `process.constrainedMemory()` would take a
+ * reservation for a limit, and miss the limit of a parent, such as a systemd slice or an ECS task.
  */
 import { readFileSync } from "node:fs";
 

@@ -42,8 +42,8 @@ export interface Transfer {
   /** Without it, the transfer is charged for buffers of the full size. */
   readonly sizeBytes?: number | undefined;
   /**
-   * While the client sets the pace, returns the bytes that are buffered for it. Returns null while the node opens, copies
-   * or replicates the content.
+   * While the client sets the pace, returns the bytes that are buffered for it. Returns null while the node opens,
+   * copies or replicates the content.
    */
   bufferedBytes(): number | null;
 }
@@ -79,7 +79,9 @@ interface Waiting extends PromiseWithResolvers<EndTransfer> {
 export class Transfers {
   readonly waitingCounts = { upload: 0, download: 0 };
   refusedCount = 0;
-  /** The part of the container's free memory that transfers may use when this node has used up its share of the budget. */
+  /**
+   * The part of the container's free memory that transfers may use when this node has used up its share of the budget.
+   */
   borrowableFraction = 0;
   private readonly options: TransfersOptions;
   private readonly running = new InFlight<Running>();
@@ -160,8 +162,9 @@ export class Transfers {
   }
 
   /**
-   * Limits the peaks of the unmeasured transfers. Fast ones take turns within the allowance, because more at a time would
-   * exhaust the buffer pools, which costs CPU time. As in TCP's slow start, each one that proves to last widens the window.
+   * Limits the peaks of the unmeasured transfers. Fast ones take turns within the allowance, because more at a time
+   * would exhaust the buffer pools, which costs CPU time. As in TCP's slow start, each one that proves to last widens
+   * the window.
    */
   private windowBytes(unmeasuredBytes: number): number {
     const [oldest] = this.waiting;

@@ -13,8 +13,8 @@ export function letYoungGenerationGrow(): void {
 }
 
 /**
- * V8 reads its own limit for a semi-space, which is half of the young generation, only at the start. A running process can
- * still stop it from doubling. It shrinks in an idle process, and may then grow again.
+ * V8 reads its own limit for a semi-space, which is half of the young generation, only at the start. A running process
+ * can still stop it from doubling. It shrinks in an idle process, and may then grow again.
  */
 export function letYoungGenerationGrowTo(semiSpaceBytes: number): void {
   let isGrowing: boolean | undefined;

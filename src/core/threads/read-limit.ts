@@ -13,10 +13,10 @@ interface Queue {
 /**
  * Limits the concurrent reads of each replica.
  *
- * A read can't be canceled. If it hangs on a bad sector, it keeps one of the few disk threads of the process long after its
- * caller has given up. Clients repeat a download that stalls, and other nodes ask too, so one replica would soon have all of
- * these threads, and the node could neither read nor store anything else. A timeout does not prevent that, because many
- * reads may begin before the first one is late. So further reads wait here, where they occupy no thread.
+ * A read can't be canceled. If it hangs on a bad sector, it keeps one of the few disk threads of the process long after
+ * its caller has given up. Clients repeat a download that stalls, and other nodes ask too, so one replica would soon
+ * have all of these threads, and the node could neither read nor store anything else. A timeout does not prevent that,
+ * because many reads may begin before the first one is late. So further reads wait here, where they occupy no thread.
  */
 export class ReadLimit {
   private readonly maxRunning: number;

@@ -4,7 +4,9 @@ import { memorySizes } from "../memory/budget.ts";
 /** V8 divides the limit of a young generation among two semi-spaces and a space for large objects. */
 const YOUNG_SPACES_COUNT = 3;
 
-/** Answers the questions of a `Thread`, from within it. If `answer` throws or rejects, the thread ends with that error. */
+/**
+ * Answers the questions of a `Thread`, from within it. If `answer` throws or rejects, the thread ends with that error.
+ */
 export function answerEach<Question, Answer>(answer: (question: Question) => Answer | Promise<Answer>): void {
   let last = Promise.resolve();
   parentPort?.on("message", (question: Question) => {

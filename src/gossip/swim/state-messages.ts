@@ -8,8 +8,8 @@ import type { GossipMember } from "./types.ts";
 import { aliveProblem, INCARNATION_MAX, sameBytes, trimmedVsn } from "./validation.ts";
 
 /**
- * After this time another address may take a dead member's name, as a restarted container does. Delayed messages about its
- * former process have expired by then. Go nodes wait until they have removed the member.
+ * After this time another address may take a dead member's name, as a restarted container does. Delayed messages about
+ * its former process have expired by then. Go nodes wait until they have removed the member.
  */
 const DEAD_RECLAIM_MS = 1_000;
 

@@ -180,8 +180,8 @@ export class HttpServer {
 
   /**
    * For Node.js, a connection is idle as soon as its response has ended, even if the last bytes still wait for a slow
-   * client. `closeIdleConnections` and `close` would discard those bytes. Neither can spare a connection, so while there
-   * are such bytes, a stop closes only the connections that it knows to be at rest.
+   * client. `closeIdleConnections` and `close` would discard those bytes. Neither can spare a connection, so while
+   * there are such bytes, a stop closes only the connections that it knows to be at rest.
    */
   private hasUnsentEnd(): boolean {
     return [...this.sockets].some((socket) => socket.writableLength > 0 && !this.turns.isInsideResponse(socket));

@@ -184,9 +184,10 @@ type IsFile = BusboyConfig["isPartAFile"];
 type ObjectPart = Pick<Form, "filename" | "type"> & { readonly file: Readable };
 
 /**
- * `onFile` gets the file named `file`. Any other file fails the form, because a success would tell the client that it is
- * stored too. A part without a file name is no file, unless it has bytes for the field `file`: a browser sends a file input without
- * a choice like that, and the parser takes any field of the type application/octet-stream for a file.
+ * `onFile` gets the file named `file`. Any other file fails the form, because a success would tell the client that it
+ * is stored too. A part without a file name is no file, unless it has bytes for the field `file`: a browser sends a
+ * file input without a choice like that, and the parser takes any field of the type application/octet-stream for a
+ * file.
  */
 function openParser(headers: IncomingHttpHeaders, onFile: (part: ObjectPart) => void, isFile?: IsFile): BusboyInstance {
   const parser = newParser(headers, isFile);

@@ -5,8 +5,9 @@ import { CaskError } from "../../core/errors.ts";
 export const CHECK_CLIENT_EVERY_MS = 2_000;
 
 /**
- * Like `closeSignal`, for a long read that sends nothing meanwhile. Until the server writes, a client that has left looks
- * like one that has only closed its sending side. Such a client therefore gets its response only if that is ready soon.
+ * Like `closeSignal`, for a long read that sends nothing meanwhile. Until the server writes, a client that has left
+ * looks like one that has only closed its sending side. Such a client therefore gets its response only if that is ready
+ * soon.
  */
 export function listingSignal(res: ServerResponse, clock: Pick<Clock, "timer">): AbortSignal {
   const controller = new AbortController();

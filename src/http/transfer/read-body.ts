@@ -105,8 +105,8 @@ function joined(parts: readonly Buffer[]): Buffer {
 }
 
 /**
- * Iterates over a request's body, with a time limit for each chunk instead of the whole. The request flows while the reader
- * keeps up: the stream's own iterator would stop and restart the socket for each chunk.
+ * Iterates over a request's body, with a time limit for each chunk instead of the whole. The request flows while the
+ * reader keeps up: the stream's own iterator would stop and restart the socket for each chunk.
  */
 export async function* receivedChunks(
   req: IncomingMessage,

@@ -28,8 +28,8 @@ export interface SendJob {
 }
 
 /**
- * Some verified bytes that follow those that were sent. The main thread writes them, because only it can wait for a full
- * socket or end a response. So a thread never sends the last byte of a job. "mismatch": a block differs from its
+ * Some verified bytes that follow those that were sent. The main thread writes them, because only it can wait for a
+ * full socket or end a response. So a thread never sends the last byte of a job. "mismatch": a block differs from its
  * fingerprint. Null: the job has failed in another way.
  */
 export type SendAnswer = Uint8Array | "mismatch" | null;
@@ -76,8 +76,8 @@ async function send(job: SendJob, buffer: Buffer): Promise<SendAnswer> {
 }
 
 /**
- * Setting up and finishing a cipher takes several times as long once a block has pushed that code out of the processor's
- * cache. So both are done for several blocks in a row.
+ * Setting up and finishing a cipher takes several times as long once a block has pushed that code out of the
+ * processor's cache. So both are done for several blocks in a row.
  */
 function fingerprintsOf(blocks: readonly Buffer[]): Buffer {
   if (fingerprinters.length < blocks.length) {

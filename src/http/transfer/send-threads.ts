@@ -43,7 +43,9 @@ export interface Sent {
 
 const NOTHING_SENT: Sent = { sentBytes: 0, nextBytes: null };
 
-/** Threads that read, verify and send the blocks of local replicas. They start on demand, and are replaced if they fail. */
+/**
+ * Threads that read, verify and send the blocks of local replicas. They start on demand, and are replaced if they fail.
+ */
 export class SendThreads {
   /** With 0, the main thread sends everything. */
   private maxThreads = 0;
@@ -77,8 +79,8 @@ export class SendThreads {
   }
 
   /**
-   * Sends as much of a range as the socket takes at once, but never its last byte. Sends less, or nothing, if anything stands in the way, and never
-   * rejects. Nothing else may write to the socket meanwhile.
+   * Sends as much of a range as the socket takes at once, but never its last byte. Sends less, or nothing, if anything
+   * stands in the way, and never rejects. Nothing else may write to the socket meanwhile.
    */
   async send(socket: Socket, file: FileExtent["file"], range: ByteRange): Promise<Sent> {
     const slot = this.leastBusy();

@@ -83,7 +83,10 @@ export async function serveContent(req: RequestHead, res: ServerResponse, option
   return sendWhole(res, await content.open(signal), options);
 }
 
-/** Waits for the memory of a large download, which lasts until the response closes. Returns false if the client has left. */
+/**
+ * Waits for the memory of a large download, which lasts until the response closes. Returns false if the client has
+ * left.
+ */
 async function beginTransfer(res: ServerResponse): Promise<boolean> {
   const bufferedBytes = () => (res.headersSent ? res.writableLength : null);
   // The size is left out, because even a short range is read and verified in whole blocks.

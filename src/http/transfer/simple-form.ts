@@ -7,8 +7,8 @@ const SIMPLE_HEADERS =
 const END_OF_HEADERS = "\r\n\r\n";
 
 /**
- * Returns the file of a form that has nothing else, as a part of `body`. Returns null for all other forms, also malformed
- * ones, which are left to the parser. Building that parser's streams is the largest cost of a small upload.
+ * Returns the file of a form that has nothing else, as a part of `body`. Returns null for all other forms, also
+ * malformed ones, which are left to the parser. Building that parser's streams is the largest cost of a small upload.
  */
 export function fileOfSimpleForm(body: Buffer, contentType = ""): Buffer | null {
   const boundary = SIMPLE_TYPE.exec(contentType)?.[1];

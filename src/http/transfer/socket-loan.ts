@@ -1,7 +1,7 @@
 /**
- * Lets another thread write to a client's connection. If its descriptor were closed meanwhile, the system would give the
- * number to the next connection or file, and the thread would write there. Decision 148 has the whole argument, which
- * rests on two rules:
+ * Lets another thread write to a client's connection. If its descriptor were closed meanwhile, the system would give
+ * the number to the next connection or file, and the thread would write there. Decision 148 has the whole argument,
+ * which rests on two rules:
  *
  * 1. The descriptor is not closed until the loan has ended.
  * 2. The loan ends only when the thread is not writing, and can never begin another write.
@@ -33,8 +33,8 @@ export function descriptorOf(socket: Socket): number | null {
 
 /**
  * Checks that this Node.js closes a socket in the private method `_destroy`, and not before. If a release changed that,
- * nothing would fail, but a thread could write into another client's connection. The check destroys a socket whose handle
- * only counts how often it is closed. Any surprise counts as a no.
+ * nothing would fail, but a thread could write into another client's connection. The check destroys a socket whose
+ * handle only counts how often it is closed. Any surprise counts as a no.
  */
 export function canDelayClosing(): boolean {
   let closeCount = 0;
@@ -82,7 +82,9 @@ export class SocketLoan {
     };
   }
 
-  /** Ends the loan at once, even if the thread waits for a disk. If it is just writing, the loan ends with its answer. */
+  /**
+   * Ends the loan at once, even if the thread waits for a disk. If it is just writing, the loan ends with its answer.
+   */
   recall(): void {
     const { state } = this.borrowed;
     const isWriting = (Atomics.or(state, FLAGS, RECALLED) & WRITING) !== 0;

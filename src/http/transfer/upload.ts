@@ -54,7 +54,10 @@ function alteredByForm(): CaskError {
   );
 }
 
-/** curl appends the boundary of `-F` to any type that it is given. As a raw body, the file would be stored with its envelope. */
+/**
+ * curl appends the boundary of `-F` to any type that it is given. As a raw body, the file would be stored with its
+ * envelope.
+ */
 function formOfOtherType(type: string): CaskError {
   return new CaskError(
     "BAD_TYPE",

@@ -72,9 +72,10 @@ async function writeChunks(body: Body, chunks: AsyncIterable<Uint8Array>, gather
 /**
  * Returns whether the response can take more bytes.
  *
- * The response ends in the same tick as its last byte is written. A client that has all bytes closes the connection or sends
- * its next request at once, and does not wait until the stream or a thread has reported its end. Node.js would count the
- * download as interrupted, or take the next request for a pipelined one. That is also why no thread sends the last byte.
+ * The response ends in the same tick as its last byte is written. A client that has all bytes closes the connection or
+ * sends its next request at once, and does not wait until the stream or a thread has reported its end. Node.js would
+ * count the download as interrupted, or take the next request for a pipelined one. That is also why no thread sends the
+ * last byte.
  */
 function writeChunk(body: Body, chunk: Uint8Array): boolean {
   assertNotReleased(chunk);

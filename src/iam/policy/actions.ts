@@ -139,7 +139,9 @@ export function withVersion(action: Action, id: string | undefined): Action {
   return (id !== undefined && OF_VERSION.get(action)) || action;
 }
 
-/** What a statement with this action applies to. A Deny includes the versions, because the current one is among them. */
+/**
+ * What a statement with this action applies to. A Deny includes the versions, because the current one is among them.
+ */
 export function includedIn(action: Action, denies: boolean): Action[] {
   const same: Action[] = [action];
   if (action === "s3:GetObject" || action === "s3:GetObjectVersion") same.push(`${action}Attributes`);

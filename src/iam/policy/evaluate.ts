@@ -156,8 +156,9 @@ export function applies(statement: Statement, question: Question, context: Condi
   if (objectAcl && (!file || (objectAcl === "public" ? file.acl !== "public-read" : file.acl === "private")))
     return false;
   if (!hasResource(statement, question)) return false;
-  // A condition that can't be tested must not grant anything. If its value is unknown, such as the address behind an untrusted
-  // proxy, a Deny applies and an Allow does not. A deferred one only has to let the request reach the check that tests it.
+  // A condition that can't be tested must not grant anything. If its value is unknown, such as the address behind an
+  // untrusted proxy, a Deny applies and an Allow does not. A deferred one only has to let the request reach the check
+  // that tests it.
   const isMet = (condition: Condition) => {
     const result = holds(condition, question, context);
     if (result === "unknown") return statement.denies === true;
@@ -176,27 +177,32 @@ function hasResource(
   if (groupOf(action).on !== "file") return resources.some((each) => each.matches(bucket));
   const root = `${bucket}/`;
   if (typeof scope !== "string") {
-    // No single key is named. A request for ANY_PREFIX asks whether some key is allowed: one matching Allow suffices, and only a Deny of
-    // all keys refuses it. Any other request affects all keys, so it needs an Allow of all, and a Deny of any one refuses it.
+    // No single key is named. A request for ANY_PREFIX asks whether some key is allowed: one matching Allow suffices,
+    // and only a Deny of all keys refuses it. Any other request affects all keys, so it needs an Allow of all, and a
+    // Deny of any one refuses it.
     const isAnyEnough = (scope === ANY_PREFIX) !== Boolean(denies);
     return resources.some((each) =>
       isAnyEnough ? each.matchesSomeAfter(root) : !prefix && each.matchesAllAfter(root),
     );
   }
-  // A program that copies the bucket into a folder would write `uploads/../x` outside of `uploads/`. So an Allow of a prefix does
-  // not cover such a key, and only an Allow of the whole bucket does. A Deny and an object's own ACL match it like any other.
+  // A program that copies the bucket into a folder would write `uploads/../x` outside of `uploads/`. So an Allow of a
+  // prefix does not cover such a key, and only an Allow of the whole bucket does. A Deny and an object's own ACL match
+  // it like any other.
   if (!denies && !objectAcl && hasDotDotSegment(scope)) return resources.some((each) => each.matchesAllAfter(root));
   const path = (root + scope).slice(0, TEXT_MAX_CHARS);
   return resources.some((each) => each.matches(path));
 }
 
 /**
- * A *deferred* condition lets an Allow apply and a Deny not. That is safe only because no access rests on this answer alone:
+ * A *deferred* condition lets an Allow apply and a Deny not. That is safe only because no access rests on this answer
+ * alone:
  *
- * - With the client `some`, the question is whether anybody could be allowed. It describes a bucket or a key, or makes a decision
- *   more careful. Each request that follows is authorized with its own client.
- * - ANY_PREFIX lets a request reach its handler, which then authorizes each object or listing (`access/route-questions.ts`).
- * - A request that continues a multipart upload lacks the headers of its beginning. CreateMultipartUpload was authorized with them.
+ * - With the client `some`, the question is whether anybody could be allowed. It describes a bucket or a key, or makes
+ *   a decision more careful. Each request that follows is authorized with its own client.
+ * - ANY_PREFIX lets a request reach its handler, which then authorizes each object or listing
+ *   (`access/route-questions.ts`).
+ * - A request that continues a multipart upload lacks the headers of its beginning. CreateMultipartUpload was
+ *   authorized with them.
  */
 function holds(
   condition: Condition,

@@ -24,8 +24,8 @@ export function isMarked(text: string | null): boolean {
 }
 
 /**
- * Returns what to store for a changed bucket policy. Clients write all statements back to change one, so those from MinIO
- * keep their meaning. A new Deny must bind everybody, and then all do.
+ * Returns what to store for a changed bucket policy. Clients write all statements back to change one, so those from
+ * MinIO keep their meaning. A new Deny must bind everybody, and then all do.
  */
 export function withMeaningOf(former: string | null, text: string): string {
   if (!isMarked(former)) return text;

@@ -26,8 +26,8 @@ export function dependsOnSender({ name, settings }: SourceBucket): boolean {
 export type PolicyVerdict = "applied" | "refused" | "unknown";
 
 /**
- * Sends one anonymous request for each kind of reading that the source's policy allows. An import never writes, so it can't
- * try a policy that only allows uploads.
+ * Sends one anonymous request for each kind of reading that the source's policy allows. An import never writes, so it
+ * can't try a policy that only allows uploads.
  *
  * `publicKey`: an object that the policy makes public, if there is one.
  */

@@ -177,7 +177,9 @@ export class SourceConnection {
   }
 }
 
-/** Returns a field of an error document, or "". S3 answers in XML, MinIO's admin API in JSON, and a proxy in neither. */
+/**
+ * Returns a field of an error document, or "". S3 answers in XML, MinIO's admin API in JSON, and a proxy in neither.
+ */
 function fieldOfError(document: string, name: string): string {
   const [element] = new RegExp(`<${name}>[^<]*</${name}>`).exec(document) ?? [];
   if (element === undefined) return fieldOfJson(document, name);

@@ -73,7 +73,9 @@ export async function readIamExport(connection: SourceConnection): Promise<IamEx
   };
 }
 
-/** MinIO of 2023 and early 2024 exports service accounts without their claims and their expiry, so each is asked for. */
+/**
+ * MinIO of 2023 and early 2024 exports service accounts without their claims and their expiry, so each is asked for.
+ */
 async function limitsOf(connection: SourceConnection, accessKey: string): Promise<Partial<Credentials>> {
   const { body } = await connection.read({ path: `${ADMIN_API}/info-service-account`, query: { accessKey } });
   const { secretAccessKey } = await connection.credentials();

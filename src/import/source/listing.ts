@@ -1,4 +1,6 @@
-/** Lists the objects of a bucket with their versions. Servers sort keys differently, so nothing relies on their order. */
+/**
+ * Lists the objects of a bucket with their versions. Servers sort keys differently, so nothing relies on their order.
+ */
 
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { IMPORTED_VERSIONS_MAX_COUNT } from "../../metadata/store/versions/imported.ts";
@@ -36,7 +38,10 @@ interface Page {
 /** These elements would take most of the time to parse, and MinIO makes invalid ones of some metadata names. */
 const UNUSED_ELEMENTS = /<(Owner|StorageClass|content-type|x-amz-meta-[^<>]*)>.*?<\/\1>/gis;
 
-/** Finds a key with a character that XML can't carry. Servers send it as it is, as a number, or as a replacement character. */
+/**
+ * Finds a key with a character that XML can't carry. Servers send it as it is, as a number, or as a replacement
+ * character.
+ */
 const KEY_BEYOND_XML = /<Key>[^<]*(?:[\p{Cc}\ufffd]|&#(?!3[49];))/u;
 
 const QUERIES: Readonly<Record<Operation, Query>> = {

@@ -47,7 +47,8 @@ export class SourceVersion {
     this.source = source;
     this.bucket = bucket;
     this.listed = listed;
-    // versitygw lists a folder, or an object from before versioning, with the id "null", but does not find it by that id.
+    // versitygw lists a folder, or an object from before versioning, with the id "null", but does not find it by that
+    // id.
     const isCurrentNull = listed.versionId === "null" && listed.isLatest;
     this.request = { ...requestFor(bucket, listed), ...(isCurrentNull && { query: {} }) };
   }
@@ -74,9 +75,9 @@ export class SourceVersion {
   }
 
   /**
-   * Whether the type, headers or metadata differ from a stored digest. A copy onto itself changes them and keeps the ETag,
-   * so only the date can show it in a listing. A date in whole seconds can't be relied on for that: it misses a copy within
-   * the same second, and versitygw does not renew it at all. Only such a version costs a request.
+   * Whether the type, headers or metadata differ from a stored digest. A copy onto itself changes them and keeps the
+   * ETag, so only the date can show it in a listing. A date in whole seconds can't be relied on for that: it misses a
+   * copy within the same second, and versitygw does not renew it at all. Only such a version costs a request.
    */
   async hasOtherDescription(digest: string | undefined): Promise<boolean> {
     const hasExactDate = this.source.isMinio || this.listed.modifiedMs % 1_000 !== 0;
@@ -191,7 +192,10 @@ export async function isVersionAbsent(
   }
 }
 
-/** If a folder has taken the name of a deleted object, SeaweedFS answers GET with no bytes and no ETag, but HEAD with 404. */
+/**
+ * If a folder has taken the name of a deleted object, SeaweedFS answers GET with no bytes and no ETag, but HEAD with
+ * 404.
+ */
 async function isOnlyFolder({ connection }: Source, request: SourceRequest): Promise<boolean> {
   try {
     await connection.read({ ...request, method: "HEAD" });

@@ -11,12 +11,13 @@ export interface AddressClaim {
 }
 
 /**
- * Throws BAD_CONFIG if the answers show that the address is another machine's. `atOwnUrl` is the answer at that address,
- * and `atOtherHosts` has those at the other hosts of a distributed command line.
+ * Throws BAD_CONFIG if the answers show that the address is another machine's. `atOwnUrl` is the answer at that
+ * address, and `atOtherHosts` has those at the other hosts of a distributed command line.
  *
  * Empty drives take the places of the nodes that the cluster knows at their addresses, because that is how a machine is
- * replaced. But an address comes from the settings, and those are copied between machines. So before it writes anything,
- * a machine checks who answers there. Silence proves nothing, since a machine behind NAT often can't reach its own address.
+ * replaced. But an address comes from the settings, and those are copied between machines. So before it writes
+ * anything, a machine checks who answers there. Silence proves nothing, since a machine behind NAT often can't reach
+ * its own address.
  */
 export function assertOwnAddress(
   { url, machine }: AddressClaim,
@@ -35,7 +36,8 @@ export function assertOwnAddress(
 }
 
 /**
- * For a machine whose address comes from CASK_BASE_URL alone. Throws if its drives have run as another host of the line.
+ * For a machine whose address comes from CASK_BASE_URL alone. Throws if its drives have run as another host of the
+ * line.
  *
  * A copied CASK_BASE_URL is ignored while the interfaces show the machine's own host. After a power cut, they may get
  * their addresses late, and nobody answers at the copied address either. Only the drives then tell which host this is.

@@ -111,8 +111,8 @@ function memberElsewhere({ members, drives }: LayoutInput, node: string): KnownM
 }
 
 /**
- * Returns the slots for a machine whose drives have no `layout.json` of their own, such as a replacement. Its drives take
- * over the UUIDs of the members that had their URLs.
+ * Returns the slots for a machine whose drives have no `layout.json` of their own, such as a replacement. Its drives
+ * take over the UUIDs of the members that had their URLs.
  */
 function slotsKnownToCluster({ members, drives, address }: LayoutInput, recorded: Layout | undefined): Slot[] {
   const known = members.flatMap(({ uuid, baseUrl, store, mountDepth = 0, bindDepth }) => {

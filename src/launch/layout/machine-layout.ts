@@ -236,7 +236,9 @@ export class MachineLayout {
     if (drive.isConfirmed) await rm(path.join(folder, REBUILD_MARKER), { force: true });
   }
 
-  /** Up to version 0.5, nodes did not save their address with their members. Only the record shows that they have moved. */
+  /**
+   * Up to version 0.5, nodes did not save their address with their members. Only the record shows that they have moved.
+   */
   private lastUrlOf({ known, record }: Drive): string | undefined {
     if (!known?.members.length || known.ownUrl !== undefined) return known?.ownUrl;
     const isAtSameAddress = this.address !== "" && record?.layout.address === this.address;

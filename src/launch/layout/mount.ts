@@ -12,8 +12,8 @@ export interface Mount {
   /** The number of folders in the path of the mount point: 0 on the root file system. Unmounting a drive lowers it. */
   readonly depth: number;
   /**
-   * See `MountEntry`. A container gets its folder as a mount point even if the host has not mounted the drive. But that folder
-   * then lies inside the host's root file system, so unmounting a drive raises this number.
+   * See `MountEntry`. A container gets its folder as a mount point even if the host has not mounted the drive. But that
+   * folder then lies inside the host's root file system, so unmounting a drive raises this number.
    */
   readonly bindDepth?: number | undefined;
 }

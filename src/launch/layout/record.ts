@@ -61,7 +61,10 @@ function parseRecord(value: object): LayoutRecord {
   throw new Error("wrong checksum");
 }
 
-/** The schema puts the fields into one order. Older releases drop `bindDepth` before they check the sum, so it is left out. */
+/**
+ * The schema puts the fields into one order. Older releases drop `bindDepth` before they check the sum, so it is left
+ * out.
+ */
 function checksumOf(record: LayoutRecord): string {
   const summed = (name: string, value: unknown) => (name === "bindDepth" ? undefined : value);
   return hash("sha256", JSON.stringify(v.parse(RECORD, record), summed));

@@ -96,7 +96,8 @@ export function setAside(folder: string, keyId: string): Promise<void> {
 
 /**
  * Writes what the drive lacks, or has for other master keys. A differing generated secret stays, because it may be the
- * undamaged one, and so does a file that can't be read. Nothing is re-encrypted with unconfirmed keys, because a refused start must not lock the next one out.
+ * undamaged one, and so does a file that can't be read. Nothing is re-encrypted with unconfirmed keys, because a
+ * refused start must not lock the next one out.
  */
 export async function saveSecrets(
   folder: string,

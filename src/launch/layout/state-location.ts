@@ -1,7 +1,7 @@
 /**
- * With CASK_DISK_BACKEND_ROOT or CASK_STATE_DIR, a drive's data is not in the folder of the command line. A note in that
- * folder says where it is, because the folder would look like a new, empty drive once the setting is lost or its disk is
- * not mounted.
+ * With CASK_DISK_BACKEND_ROOT or CASK_STATE_DIR, a drive's data is not in the folder of the command line. A note in
+ * that folder says where it is, because the folder would look like a new, empty drive once the setting is lost or its
+ * disk is not mounted.
  */
 
 import { access, mkdir, readFile } from "node:fs/promises";

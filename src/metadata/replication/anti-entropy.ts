@@ -19,7 +19,9 @@ const PAUSE_MS = 50;
 
 const RETRY_MS = 2_000;
 
-/** A peer may be down, busy, or just started. That is no failure of this worker, which operators would be alerted to. */
+/**
+ * A peer may be down, busy, or just started. That is no failure of this worker, which operators would be alerted to.
+ */
 const ignoreUnavailable = ignoring("PEER_FAILED", "PEER_SLOW", "OVERLOADED");
 
 const START: ObjectLocation = { bucket: "", name: "" };
@@ -78,9 +80,9 @@ export class MetadataAntiEntropy {
     if (theirs === undefined) return { afterMs: RETRY_MS }; // the next step picks a peer again
     if (theirs) await this.repair(theirs);
 
-    // If the peer's copy of a row is corrupt, it can't repair ours, and one of the two nodes may have copied the row from
-    // the other. So ask the remaining peers. A slow one fails the step, so that this page is compared again instead of
-    // waiting for the next pass.
+    // If the peer's copy of a row is corrupt, it can't repair ours, and one of the two nodes may have copied the row
+    // from the other. So ask the remaining peers. A slow one fails the step, so that this page is compared again
+    // instead of waiting for the next pass.
     const peerRows = theirs ?? page;
     if (!peerRows.every(isIntactWireRow)) {
       for (const other of others.filter((node) => node.peer !== peer)) {
@@ -89,7 +91,8 @@ export class MetadataAntiEntropy {
       }
     }
 
-    // An answer of the maximum length may be truncated, so continue after its last row. After the last page, start over.
+    // An answer of the maximum length may be truncated, so continue after its last row. After the last page, start
+    // over.
     const comparedUntil = theirs?.length === COMPARED_MAX_COUNT ? theirs.at(-1) : until;
     this.after = comparedUntil ?? START;
     return this.after === START ? "idle" : { afterMs: PAUSE_MS };

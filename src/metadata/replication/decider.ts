@@ -108,7 +108,8 @@ export class Decider {
     const answering = exchange.all.filter((link) => link.hasAnsweredLately);
     const own = { uuid: view.self, answers: exchange.answers };
     const reports = [own, ...answering];
-    // Connections to a failed node don't count. Nodes notice a failure at different times, and would disagree meanwhile.
+    // Connections to a failed node don't count. Nodes notice a failure at different times, and would disagree
+    // meanwhile.
     const running = [view.self, ...members.others].filter((uuid) => reports.some(({ answers }) => answers[uuid]));
     const brokenCount = ({ uuid, answers }: Pick<Link, "uuid" | "answers">) =>
       running.filter((other) => answers[other] === false).length +
@@ -213,7 +214,9 @@ export class Decider {
     return batch.slice(verdicts.length);
   }
 
-  /** Another decider may have finished the proposal of this node, or replaced it for good. Rejects if that is unknown. */
+  /**
+   * Another decider may have finished the proposal of this node, or replaced it for good. Rejects if that is unknown.
+   */
   private async wasChosen(slot: number, endMs: number): Promise<boolean> {
     const { metastore, members, clock } = this.options;
     while (clock.nowMs() < endMs) {

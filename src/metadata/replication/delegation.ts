@@ -109,9 +109,9 @@ export class Delegation {
   }
 
   /**
-   * Returns the voters in the order in which to ask them. Healthy ones come first, and among them the near ones, so that
-   * a slow machine does not slow down the learners on other machines. Among voters of equal rank, each learner starts at
-   * a different one, to spread the load.
+   * Returns the voters in the order in which to ask them. Healthy ones come first, and among them the near ones, so
+   * that a slow machine does not slow down the learners on other machines. Among voters of equal rank, each learner
+   * starts at a different one, to spread the load.
    */
   private ordered(): Link[] {
     const { exchange, clock } = this.options;

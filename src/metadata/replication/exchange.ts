@@ -113,10 +113,10 @@ export class Exchange {
   }
 
   /**
-   * Whether a peer has shown changes of this node that the local database lacks, and has not yet answered a fetch. Until
-   * it does, nobody knows whether the database is an old copy, so it must not count toward a read quorum. That matters
-   * if the peers reach this node but it can't fetch from them: with a quorum of all nodes, it would otherwise answer alone,
-   * with the objects and the access rights of the past.
+   * Whether a peer has shown changes of this node that the local database lacks, and has not yet answered a fetch.
+   * Until it does, nobody knows whether the database is an old copy, so it must not count toward a read quorum. That
+   * matters if the peers reach this node but it can't fetch from them: with a quorum of all nodes, it would otherwise
+   * answer alone, with the objects and the access rights of the past.
    */
   get hasLostOwnChanges(): boolean {
     return this.all.some((link) => this.isShownLostChanges(link, link.versionVector));
@@ -325,7 +325,8 @@ export class Exchange {
     const areVoters = link?.incarnation !== undefined && !members.isLearner && !members.learns(link.uuid);
     // A peer with incomplete metadata can't use a lease, yet writes would wait for it.
     const hasLease = areVoters && link.isComplete && !this.speeds.withholdsLease(link) && link.giveLease();
-    // Keeping the assumed lease only costs time. So it is shortened only in the clear case: a voter that is new among complete ones.
+    // Keeping the assumed lease only costs time. So it is shortened only in the clear case: a voter that is new among
+    // complete ones.
     if (areVoters && !link.isComplete && !lacksNames) link.noteNewcomer(this.startedMs);
     let count = 0;
     for (const { end, ...part } of metastore.changes(seen, bookmark)) {

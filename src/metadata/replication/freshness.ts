@@ -125,15 +125,16 @@ export class Freshness {
   }
 
   /**
-   * Returns the nodes whose answer is still needed for the scope. An empty result means success, for one of two reasons.
+   * Returns the nodes whose answer is still needed for the scope. An empty result means success, for one of two
+   * reasons.
    *
-   * **Enough have answered.** Each settled change is on at least `leastQuorum` members. If fewer than that are unheard, one
-   * of its holders has answered, and this node has stored that answer.
+   * **Enough have answered.** Each settled change is on at least `leastQuorum` members. If fewer than that are unheard,
+   * one of its holders has answered, and this node has stored that answer.
    *
-   * **Everybody has answered.** Too many answers may then still come from incomplete nodes, as after the loss of several disks.
-   * But each has sent all that it has, so a change that is missing now exists nowhere, and waiting would not bring it back.
-   * That also holds for this node if it may be an old copy: the doubt lasts only until the peer that has raised it answers,
-   * and that answer brings the changes that this node had lost.
+   * **Everybody has answered.** Too many answers may then still come from incomplete nodes, as after the loss of
+   * several disks. But each has sent all that it has, so a change that is missing now exists nowhere, and waiting would
+   * not bring it back. That also holds for this node if it may be an old copy: the doubt lasts only until the peer that
+   * has raised it answers, and that answer brings the changes that this node had lost.
    */
   lacking(scope: PullScope, hasAnswered: HasAnswered): string[] {
     const { members, exchange, view } = this.options;
@@ -149,7 +150,9 @@ export class Freshness {
     return unanswered.map(({ uuid }) => view().node(uuid)?.baseUrl ?? `the removed node ${uuid}`);
   }
 
-  /** Counts each node that may have confirmed a change, and of which this node can't be sure to have heard that change. */
+  /**
+   * Counts each node that may have confirmed a change, and of which this node can't be sure to have heard that change.
+   */
   private haveEnoughAnswered(scope: PullScope, ofMembers: readonly Link[], hasAnswered: HasAnswered): boolean {
     const { members, exchange } = this.options;
     // An incomplete member may have lost what it had confirmed, so its answer is worth no more than silence.

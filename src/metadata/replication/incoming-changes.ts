@@ -17,7 +17,9 @@ const APPLY_SLOW_MS = 500;
 /** The most object keys tracked for unstored changes. Beyond that, any object may be out of date. */
 const UNSTORED_MAX_COUNT = 10_000;
 
-/** The sender of an interrupted backlog gets a second to come back for so many rows, about the time to fetch them again. */
+/**
+ * The sender of an interrupted backlog gets a second to come back for so many rows, about the time to fetch them again.
+ */
 const ROWS_PER_SECOND_OF_GRACE = 5_000;
 const GRACE_MAX_MS = 30_000;
 

@@ -5,8 +5,8 @@ import type { Link } from "./link.ts";
 import type { Sync } from "./sync-state.ts";
 
 /**
- * Under steady writes, a distant voter always lacks the last few changes, and may take longer to confirm them than a health
- * check can wait. It keeps up if it has missed no announcement, and has confirmed one that is at most this old.
+ * Under steady writes, a distant voter always lacks the last few changes, and may take longer to confirm them than a
+ * health check can wait. It keeps up if it has missed no announcement, and has confirmed one that is at most this old.
  */
 const KEEPING_UP_MS = 3_000;
 
@@ -16,9 +16,9 @@ export interface LaggingOptions extends FreshnessOptions {
 }
 
 /**
- * Returns the live voters that are not known to have stored what this node had at `cutoffMs`, and this node if it has not
- * stored what they send. A node can't tell by itself what it has missed, so this exchanges changes with each of them, for
- * at most `patienceMs`.
+ * Returns the live voters that are not known to have stored what this node had at `cutoffMs`, and this node if it has
+ * not stored what they send. A node can't tell by itself what it has missed, so this exchanges changes with each of
+ * them, for at most `patienceMs`.
  */
 export async function laggingVoters(options: LaggingOptions, cutoffMs: number, patienceMs: number): Promise<string[]> {
   const { exchange, freshness, metastore, sync, view, clock } = options;

@@ -43,23 +43,25 @@ interface Requests {
 }
 
 /**
- * What this node has learned about one peer since starting, and the leases between the two. `Exchange` writes the public fields as
- * messages come and go. Besides, `Settling` sets `isLate`, and `Delegation` sets `wantsCurrent`.
+ * What this node has learned about one peer since starting, and the leases between the two. `Exchange` writes the
+ * public fields as messages come and go. Besides, `Settling` sets `isLate`, and `Delegation` sets `wantsCurrent`.
  *
- * **Leases.** A node that holds a lease from every other voter reads its own table without asking anybody. That is safe because a
- * write is settled only when each peer has confirmed it, or that peer's lease has run out. The two nodes share no clock, so both
- * count to their own disadvantage. The holder counts from when it sent the fetch. The grantor counts from when it answered, which
- * is later, and adds a margin for clocks that run at different rates. So the holder has always stopped using a lease before the
- * grantor stops waiting for it. Leases are not stored, and a process therefore assumes that it has just given one to every peer.
+ * **Leases.** A node that holds a lease from every other voter reads its own table without asking anybody. That is safe
+ * because a write is settled only when each peer has confirmed it, or that peer's lease has run out. The two nodes
+ * share no clock, so both count to their own disadvantage. The holder counts from when it sent the fetch. The grantor
+ * counts from when it answered, which is later, and adds a margin for clocks that run at different rates. So the holder
+ * has always stopped using a lease before the grantor stops waiting for it. Leases are not stored, and a process
+ * therefore assumes that it has just given one to every peer.
  *
- * **Unresponsive, silent and late** say how far this node gives up on a peer. They only save time: no write skips a lease because of
- * them, and no quorum counts a peer that has not answered.
+ * **Unresponsive, silent and late** say how far this node gives up on a peer. They only save time: no write skips a
+ * lease because of them, and no quorum counts a peer that has not answered.
  *
- * - *Unresponsive* and *silent* measure the same thing, the age of the oldest unanswered request, and end with the next answer. An
- *   unresponsive peer is passed over when a node is chosen for a task. A silent one is not waited for once a quorum has confirmed.
- * - *Late* is about rows: the peer may answer promptly, but has missed an announcement or is fetching a backlog. It gets no new
- *   lease, so writes stop waiting for it as soon as its last one has run out. This ends only when it confirms an announcement,
- *   which proves that it has caught up.
+ * - *Unresponsive* and *silent* measure the same thing, the age of the oldest unanswered request, and end with the next
+ *   answer. An unresponsive peer is passed over when a node is chosen for a task. A silent one is not waited for once a
+ *   quorum has confirmed.
+ * - *Late* is about rows: the peer may answer promptly, but has missed an announcement or is fetching a backlog. It
+ *   gets no new lease, so writes stop waiting for it as soon as its last one has run out. This ends only when it
+ *   confirms an announcement, which proves that it has caught up.
  */
 export class Link {
   readonly uuid: string;
@@ -126,8 +128,8 @@ export class Link {
   }
 
   /**
-   * Must be called before the table is read for the answer. Then each write is either in that answer, or finds the lease and waits
-   * for the peer. Returns false if the peer gets none.
+   * Must be called before the table is read for the answer. Then each write is either in that answer, or finds the
+   * lease and waits for the peer. Returns false if the peer gets none.
    */
   giveLease(): boolean {
     if (this.isLate || this.unansweredMs > NO_LEASE_AFTER_MS || LEASE_MS <= 0) return false;
@@ -146,15 +148,18 @@ export class Link {
     this.returnedMs = this.clock.nowMs();
   }
 
-  /** The peer has returned its lease in answer to a request sent at `sentMs`. One that it got since then stays valid. */
+  /**
+   * The peer has returned its lease in answer to a request sent at `sentMs`. One that it got since then stays valid.
+   */
   noteLeaseReturned(sentMs: number): void {
     if (this.givenMs < sentMs) this.givenMs = Number.NEGATIVE_INFINITY;
   }
 
   /**
-   * Shortens the assumed lease, so that writes don't wait for a peer that has just joined. Called when the peer fetches while its
-   * metadata is incomplete. In that state it serves no reads under a lease, and since it now knows this node, it will need one from
-   * `giveLease` before it does. What remains is a lease that this node gave in its previous process, so no later than `startedMs`.
+   * Shortens the assumed lease, so that writes don't wait for a peer that has just joined. Called when the peer fetches
+   * while its metadata is incomplete. In that state it serves no reads under a lease, and since it now knows this node,
+   * it will need one from `giveLease` before it does. What remains is a lease that this node gave in its previous
+   * process, so no later than `startedMs`.
    */
   noteNewcomer(startedMs: number): void {
     this.assumedMs = Math.min(this.assumedMs, startedMs);
@@ -166,9 +171,9 @@ export class Link {
   }
 
   /**
-   * Whether this node holds a lease from the peer. A lease vouches only for what the peer knows, so it counts only if the peer has
-   * complete metadata and the same members. The monotonic clock may stand still while a machine is suspended, and the wall clock may
-   * be set back, so the lease ends as soon as either says so.
+   * Whether this node holds a lease from the peer. A lease vouches only for what the peer knows, so it counts only if
+   * the peer has complete metadata and the same members. The monotonic clock may stand still while a machine is
+   * suspended, and the wall clock may be set back, so the lease ends as soon as either says so.
    */
   get isLeased(): boolean {
     const { answer, clock } = this;

@@ -56,9 +56,10 @@ export interface RoundStart {
 /**
  * Who the members are, their quorums, and the greatest ballot. These travel in the header of each message.
  *
- * `quorum` follows from the settings: it is `writeQuorum`, raised to `majority` if CASK_NAMES_QUORUM asks for that. Two more
- * values keep reads and writes overlapping while nodes differ in it. Strict writes wait for `toldQuorum`, which stays high until all
- * members know of a lower quorum. Reads allow for `leastQuorum`, the lowest with which a change may have been acknowledged.
+ * `quorum` follows from the settings: it is `writeQuorum`, raised to `majority` if CASK_NAMES_QUORUM asks for that. Two
+ * more values keep reads and writes overlapping while nodes differ in it. Strict writes wait for `toldQuorum`, which
+ * stays high until all members know of a lower quorum. Reads allow for `leastQuorum`, the lowest with which a change
+ * may have been acknowledged.
  */
 export class Members {
   /** Distinguishes this start of the node from all others. */
@@ -310,7 +311,8 @@ export class Members {
       this.change(merged);
       return;
     }
-    // A learner has a voter count each quorum for it (`delegates`). Nothing rests on its own values, so it copies the sender's.
+    // A learner has a voter count each quorum for it (`delegates`). Nothing rests on its own values, so it copies the
+    // sender's.
     const voting = members.filter((uuid) => this.mayVote(uuid));
     this.change({ ...merged, members: voting, leastQuorum: header.leastQuorum, toldQuorum: header.quorum });
   }
@@ -318,13 +320,14 @@ export class Members {
   /**
    * Invariant: `members` has every node that may hold a confirmed change which this node lacks.
    *
-   * A read counts the silent ones among the members. If a node that confirms writes were missing from the list, its silence
-   * would go unnoticed, and the read could miss a write that only silent nodes have. So this node takes over whomever the
-   * sender counts, and drops nobody. Listing a node too many only makes requests wait for it.
+   * A read counts the silent ones among the members. If a node that confirms writes were missing from the list, its
+   * silence would go unnoticed, and the read could miss a write that only silent nodes have. So this node takes over
+   * whomever the sender counts, and drops nobody. Listing a node too many only makes requests wait for it.
    *
-   * Two kinds of node are not taken over, because they would return to the list after each full round that drops them: one
-   * that has been removed or has resigned, and one of whose changes of seat the sender and this node know a different number.
-   * A complete node has their changes already, or still lists them. For an incomplete one, see `resignedIn` and `unlistedIn`.
+   * Two kinds of node are not taken over, because they would return to the list after each full round that drops them:
+   * one that has been removed or has resigned, and one of whose changes of seat the sender and this node know a
+   * different number. A complete node has their changes already, or still lists them. For an incomplete one, see
+   * `resignedIn` and `unlistedIn`.
    */
   private membersAfter(from: string, header: Header): Pick<Saved, "members" | "older"> {
     const { members, older, seats } = this.state;
@@ -334,7 +337,8 @@ export class Members {
         (uuid) => header.roles[uuid] === role && this.mayVote(uuid) && agreesOnSeat(uuid),
       );
     const upgraded = withRole("member");
-    // The sender may not have seen the upgrade of a member that this node knows, so only an unknown one counts as older.
+    // The sender may not have seen the upgrade of a member that this node knows, so only an unknown one counts as
+    // older.
     const unknownOlder = withRole("older").filter((uuid) => !members.includes(uuid));
     const resigned = this.resignedIn(header).filter(agreesOnSeat);
     const notOlder = [this.options.view().self, from, ...upgraded];
@@ -351,12 +355,13 @@ export class Members {
   /**
    * Invariant: every acknowledged change that this node lacks is on at least `leastQuorum` members.
    *
-   * A read succeeds while fewer members than that are silent. The sender acknowledges changes with `sendersQuorum`, so the
-   * value must not stay above it. A sender with a strict quorum lowers it only after all members have stored this (`toldQuorum`).
+   * A read succeeds while fewer members than that are silent. The sender acknowledges changes with `sendersQuorum`, so
+   * the value must not stay above it. A sender with a strict quorum lowers it only after all members have stored this
+   * (`toldQuorum`).
    *
-   * The sender's own `leastQuorum` also covers the quorums of the past. A complete node has seen those itself, or has fetched
-   * their changes in a full round. If it adopted that value nevertheless, two nodes would hand a former quorum back and forth
-   * for ever. An incomplete node knows nothing of the past, and must adopt it.
+   * The sender's own `leastQuorum` also covers the quorums of the past. A complete node has seen those itself, or has
+   * fetched their changes in a full round. If it adopted that value nevertheless, two nodes would hand a former quorum
+   * back and forth for ever. An incomplete node knows nothing of the past, and must adopt it.
    */
   private leastQuorumAfter(sendersQuorum: number, header: Header): number {
     const ofPast = this.isComplete ? Number.POSITIVE_INFINITY : header.leastQuorum;
@@ -366,8 +371,9 @@ export class Members {
   /**
    * Invariant: the ballot never falls.
    *
-   * It is this node's promise in Paxos. Each answer and each confirmation carries it, and so tells a decider with a lower ballot
-   * that it was overtaken. If it could fall, two deciders could each believe that their proposal for one slot was chosen.
+   * It is this node's promise in Paxos. Each answer and each confirmation carries it, and so tells a decider with a
+   * lower ballot that it was overtaken. If it could fall, two deciders could each believe that their proposal for one
+   * slot was chosen.
    */
   private ballotAfter(header: Header): Ballot {
     const { ballot } = this.state;
@@ -377,9 +383,10 @@ export class Members {
   /**
    * Returns the former voters that an incomplete node must count because the sender still does.
    *
-   * A complete voter stops counting a resigned one only when it has that one's changes, and others rely on this: a drain
-   * ends on it, and a full round may then do without the former voter. A new node, or one with a new disk, has never counted
-   * it. If it became complete like that, it could lack a change that only the former voter still has, and yet vouch for it.
+   * A complete voter stops counting a resigned one only when it has that one's changes, and others rely on this: a
+   * drain ends on it, and a full round may then do without the former voter. A new node, or one with a new disk, has
+   * never counted it. If it became complete like that, it could lack a change that only the former voter still has, and
+   * yet vouch for it.
    */
   private resignedIn({ removed = [] }: Header): string[] {
     if (this.isComplete) return [];

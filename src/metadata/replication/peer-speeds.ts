@@ -29,7 +29,9 @@ export class PeerSpeeds {
     return this.slowPeers.has(uuid);
   }
 
-  /** A lease costs nothing while this node writes nothing, and the peer may be slow only because it has all the clients. */
+  /**
+   * A lease costs nothing while this node writes nothing, and the peer may be slow only because it has all the clients.
+   */
   withholdsLease({ uuid }: Link): boolean {
     return this.isSlow(uuid) && this.options.clock.nowMs() < this.writtenMs + SLOW_REMEMBERED_MS;
   }

@@ -10,7 +10,10 @@ export interface ReconfigurationOptions extends FreshnessOptions {
   readonly freshness: Pick<Freshness, "pull">;
 }
 
-/** Decides whether this node votes. Each node decides for itself: if they disagree, too many or too few vote for a while. */
+/**
+ * Decides whether this node votes. Each node decides for itself: if they disagree, too many or too few vote for a
+ * while.
+ */
 export class Reconfiguration {
   private readonly options: ReconfigurationOptions;
   /** Since when this draining node could resign, and who voted then. */

@@ -191,9 +191,9 @@ export class Replicator {
   }
 
   /**
-   * A request is authorized before its read barrier. Writers of a policy wait for the other nodes, so that is enough. But the
-   * restrictions of a deleted bucket return without any writer, in the same pull that brings the object which they protect
-   * (`store/bucket-deletions.ts`). A request that was waiting for that pull must begin again.
+   * A request is authorized before its read barrier. Writers of a policy wait for the other nodes, so that is enough.
+   * But the restrictions of a deleted bucket return without any writer, in the same pull that brings the object which
+   * they protect (`store/bucket-deletions.ts`). A request that was waiting for that pull must begin again.
    */
   private assertNoNewMark(before: Marks): void {
     if (this.marks().keys.every((key) => before.keys.includes(key))) return;
@@ -336,7 +336,9 @@ export class Replicator {
     return scope === "quorum" ? this.freshness.readBarrier() : this.freshness.pull(scope);
   }
 
-  /** Like `pull`, for workers that act on what is absent. Resolves with whether the local metadata can now show that. */
+  /**
+   * Like `pull`, for workers that act on what is absent. Resolves with whether the local metadata can now show that.
+   */
   async catchUpWith(scope: "quorum" | "majority"): Promise<boolean> {
     // The pull may reveal that the database is an old copy.
     return this.members.isComplete && (await this.pull(scope)).length === 0 && this.members.isComplete;
@@ -375,8 +377,8 @@ export class Replicator {
   }
 
   /**
-   * Whether `decide` would probably find its majority now. A write that is only *better* with a condition asks this first,
-   * and otherwise checks its condition on this node alone, so that it keeps working wherever a plain write does.
+   * Whether `decide` would probably find its majority now. A write that is only *better* with a condition asks this
+   * first, and otherwise checks its condition on this node alone, so that it keeps working wherever a plain write does.
    */
   async canDecide(): Promise<boolean> {
     if (this.isAlone || this.nodesLacking("recordUpdates").length > 0) return false;
@@ -451,8 +453,8 @@ export class Replicator {
   }
 
   /**
-   * Whether this node may have an old copy of the metadata, and too few peers answer to serve without that copy. The peer that
-   * raised the doubt has not answered, and the others count unless they have failed.
+   * Whether this node may have an old copy of the metadata, and too few peers answer to serve without that copy. The
+   * peer that raised the doubt has not answered, and the others count unless they have failed.
    */
   get isStuckInDoubt(): boolean {
     const mayAnswer = (link: Link) => link.answer !== undefined && link.failure === undefined && !link.isSilent;

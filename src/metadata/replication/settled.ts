@@ -3,7 +3,10 @@ import type { MetadataStore } from "../store/metadata-store.ts";
 import type { KeyScope } from "../store/version-vectors.ts";
 import type { Members } from "./members.ts";
 
-/** Above this number, unsettled changes are settled first instead of searched. After a start, all may count as unsettled. */
+/**
+ * Above this number, unsettled changes are settled first instead of searched. After a start, all may count as
+ * unsettled.
+ */
 const SEARCHED_MAX_COUNT = 1_000;
 
 /** Tracks the settled changes, which every current node has. Forgetting them is safe: they are settled again. */

@@ -92,7 +92,9 @@ export class Settling {
     return count + Number(members.isLearner);
   }
 
-  /** Settles all rows if enough nodes are ready for that. It only saves time, so no answer may depend on its success. */
+  /**
+   * Settles all rows if enough nodes are ready for that. It only saves time, so no answer may depend on its success.
+   */
   async shortenSearch(): Promise<void> {
     const { exchange, members } = this.options;
     const ready = exchange.all.filter((link) => link.hasAnsweredLately && link.isComplete && !link.isLate);
@@ -130,7 +132,9 @@ export class Settling {
     return confirmed.size + 1;
   }
 
-  /** A slow peer's read barrier fetches the objects that it lacks. But it reads settings and access keys without one. */
+  /**
+   * A slow peer's read barrier fetches the objects that it lacks. But it reads settings and access keys without one.
+   */
   private mayLeaveBehind(): (link: Link) => boolean {
     const { exchange, metastore } = this.options;
     const { recordChanges } = metastore;

@@ -7,8 +7,8 @@ import type { Link } from "./link.ts";
 const START_WAIT_MS = 5_000;
 
 /**
- * A node leaves the load balancer once the writes that wait for a backlog begin to fail, however few rows have arrived. It must
- * not leave earlier, because a burst of changes reaches all peers of its writer at once.
+ * A node leaves the load balancer once the writes that wait for a backlog begin to fail, however few rows have arrived.
+ * It must not leave earlier, because a burst of changes reaches all peers of its writer at once.
  */
 const BACKLOG_GRACE_MS = WAIT_MAX_MS;
 
@@ -72,8 +72,8 @@ export class Sync {
   }
 
   /**
-   * A start ends when this node has stored what a quorum had. It also ends when all peers have had their chance: after a
-   * power cut, one node must be the first, and an orchestrator may start the next only when that one is ready.
+   * A start ends when this node has stored what a quorum had. It also ends when all peers have had their chance: after
+   * a power cut, one node must be the first, and an orchestrator may start the next only when that one is ready.
    */
   private isStarting(): boolean {
     if (this.hasStarted) return false;

@@ -62,7 +62,9 @@ export function assertKnowsChangesSince(db: SqliteFile, position: Vector): void 
   }
 }
 
-/** Lists whole keys rather than changed rows, because deleting the current version promotes a row that has not changed. */
+/**
+ * Lists whole keys rather than changed rows, because deleting the current version promotes a row that has not changed.
+ */
 function* changedObjects(db: SqliteFile, position: Vector): Generator<BackupItem> {
   assertKnowsChangesSince(db, position);
   const { since, seen } = vectorsFor(db, position);

@@ -1,4 +1,6 @@
-/** Finds the rows that refer to blobs. No index has their hashes, so this is only for blobs whose footer can't be read. */
+/**
+ * Finds the rows that refer to blobs. No index has their hashes, so this is only for blobs whose footer can't be read.
+ */
 
 import type { Key } from "../../core/key.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";

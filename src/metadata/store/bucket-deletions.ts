@@ -1,19 +1,20 @@
 /**
  * Notices an object or a setting that has outlived the deletion of its bucket.
  *
- * A fence keeps uploads out of a bucket that is being deleted, but only on nodes that hear of it in time. If a node crashes
- * after it has stored a deletion, the others go on filling the bucket, and the deletion arrives when that node returns. A
- * node that is silent during a deletion may bring an object instead. Either way, the object was stored under restrictions
- * that the deletion has removed. No order of ids or times tells such an object from the first one of a new bucket. So each
- * upload names the last deletion of its bucket that it has seen (`ObjectDetails.follows`).
+ * A fence keeps uploads out of a bucket that is being deleted, but only on nodes that hear of it in time. If a node
+ * crashes after it has stored a deletion, the others go on filling the bucket, and the deletion arrives when that node
+ * returns. A node that is silent during a deletion may bring an object instead. Either way, the object was stored under
+ * restrictions that the deletion has removed. No order of ids or times tells such an object from the first one of a new
+ * bucket. So each upload names the last deletion of its bucket that it has seen (`ObjectDetails.follows`).
  *
- * A change of the settings can outlive a late deletion too, and would leave the bucket with that one setting but without
- * the others. So it names the last deletion as well (`SETTINGS_CHANGES`), and what follows holds for it as for an object.
+ * A change of the settings can outlive a late deletion too, and would leave the bucket with that one setting but
+ * without the others. So it names the last deletion as well (`SETTINGS_CHANGES`), and what follows holds for it as for
+ * an object.
  *
- * An object and a deletion that it has not seen can only meet in a transaction that brings one of them. That transaction
- * also stores a *mark*, and while the mark stands, the restrictions in the record of the deletion apply to the bucket. The
- * next change of the bucket's settings, or else the garbage collector, writes them as ordinary settings and ends the mark.
- * From then on, they can be lifted like any others.
+ * An object and a deletion that it has not seen can only meet in a transaction that brings one of them. That
+ * transaction also stores a *mark*, and while the mark stands, the restrictions in the record of the deletion apply to
+ * the bucket. The next change of the bucket's settings, or else the garbage collector, writes them as ordinary settings
+ * and ends the mark. From then on, they can be lifted like any others.
  *
  * Grants don't return. The name may belong to a new bucket by now, whose objects they would publish.
  */
@@ -51,8 +52,8 @@ export function markKeyOf(bucket: string, lastDeletionId: string): string {
 }
 
 /**
- * How many versions are examined when a deletion or an object arrives. If a node misses an object among so many, the node
- * that had the other of the two first still finds it.
+ * How many versions are examined when a deletion or an object arrives. If a node misses an object among so many, the
+ * node that had the other of the two first still finds it.
  */
 const OF_BUCKET_MAX_COUNT = 10_000;
 const OF_OBJECT_MAX_COUNT = 16;
@@ -81,15 +82,17 @@ export function outlivedDeletions<T extends Deletion>(
   return deletions.filter(({ id }) => id > mark.value.follows);
 }
 
-/** Returns the versioning and the object lock that a standing mark keeps in force, for the transactions of the store. */
+/**
+ * Returns the versioning and the object lock that a standing mark keeps in force, for the transactions of the store.
+ */
 export function outlivedProtections(db: SqliteFile, bucket: string): object[] {
   const readMark = (id: string) => readRecord(db, MARKS, markKeyOf(bucket, id));
   return outlivedDeletions(deletionsOf(db, bucket), readMark).map(({ protections = {} }) => protections);
 }
 
 /**
- * Must follow when rows of this object or record have arrived, and its current version is chosen. Returns the row of the
- * mark that the caller must publish, if one is due. All nodes derive the same row.
+ * Must follow when rows of this object or record have arrived, and its current version is chosen. Returns the row of
+ * the mark that the caller must publish, if one is due. All nodes derive the same row.
  */
 export function dueMark(db: SqliteFile, { bucket, name }: ObjectLocation): NewVersion | undefined {
   if (bucket !== SYSTEM_BUCKET) return markFor(db, bucket, name);
@@ -120,8 +123,8 @@ function followedBySettings(db: SqliteFile, bucket: string, deletionId: string):
 }
 
 /**
- * Returns the least `follows` among the current and noncurrent versions of a bucket, or of one of its objects. An object that had
- * expired by the time of the deletion did not stand in its way, although its row may still be there.
+ * Returns the least `follows` among the current and noncurrent versions of a bucket, or of one of its objects. An
+ * object that had expired by the time of the deletion did not stand in its way, although its row may still be there.
  */
 function earliestFollowed(db: SqliteFile, bucket: string, name: string | undefined, deletedMs: number) {
   const where = name === undefined ? "bucket = ?" : "bucket = ? AND name = ?";

@@ -1,7 +1,7 @@
 /**
  * Keeps new versions out of a bucket that is being deleted. `buckets/bucket-deletion.ts` puts up the fence, and has the
- * argument. The transaction that publishes a version looks for the fence, so on each node a version comes either before the
- * fence or not at all.
+ * argument. The transaction that publishes a version looks for the fence, so on each node a version comes either before
+ * the fence or not at all.
  */
 
 import { CaskError } from "../../core/errors.ts";
@@ -37,8 +37,9 @@ export function standingFences(db: SqliteFile, bucket: string, nowMs: number): s
 }
 
 /**
- * Whether the bucket of an unpublished version is being deleted, or was deleted after its upload began. The id alone does
- * not show that: an upload may begin after the deleting node has chosen the deletion's id, and before it hears of it.
+ * Whether the bucket of an unpublished version is being deleted, or was deleted after its upload began. The id alone
+ * does not show that: an upload may begin after the deleting node has chosen the deletion's id, and before it hears of
+ * it.
  */
 export function isFencedOff(db: SqliteFile, upload: Pick<NewVersion, "bucket" | "id" | "details">, nowMs = db.nowMs) {
   const { bucket, id } = upload;

@@ -90,11 +90,11 @@ export function publish(db: SqliteFile, id: string, deferred?: NewVersion, order
 }
 
 /**
- * Publishes a copy of an object onto itself without a decider, if this node still has the version that was copied as the
- * current one. `expected` is its `exactVersionCondition`.
+ * Publishes a copy of an object onto itself without a decider, if this node still has the version that was copied as
+ * the current one. `expected` is its `exactVersionCondition`.
  *
- * The copy takes the order of its source, and only its greater id places it after that. So every write that this node has not
- * seen yet supersedes the copy, even a conditional one, as if it had come second.
+ * The copy takes the order of its source, and only its greater id places it after that. So every write that this node
+ * has not seen yet supersedes the copy, even a conditional one, as if it had come second.
  */
 export function publishEdit(db: SqliteFile, id: string, expected: string): Published | "overtaken" | null {
   const upload = publishable(db, id);
@@ -192,7 +192,10 @@ export function putRecord(db: SqliteFile, rows: NewVersion | NewVersion[], corru
   }
 }
 
-/** Stores a mark if this object, or this record of a deletion or a change, shows that a bucket has outlived it. Returns whether it did. */
+/**
+ * Stores a mark if this object, or this record of a deletion or a change, shows that a bucket has outlived it. Returns
+ * whether it did.
+ */
 export function markIfOutlived(db: SqliteFile, location: ObjectLocation): boolean {
   const mark = dueMark(db, location);
   if (mark) putRecord(db, mark);
@@ -285,8 +288,8 @@ export function use(db: SqliteFile, uses: ReadonlyMap<string, number>): void {
 }
 
 /**
- * Changes a version's ACL or tags. Returns false if the version has ended, or its row is corrupt. With `mustBeCurrent`, it
- * also does so if an upload or a delete marker has made the version noncurrent.
+ * Changes a version's ACL or tags. Returns false if the version has ended, or its row is corrupt. With `mustBeCurrent`,
+ * it also does so if an upload or a delete marker has made the version noncurrent.
  */
 export function setAttributes(
   db: SqliteFile,

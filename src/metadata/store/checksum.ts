@@ -20,8 +20,8 @@ export function hasChecksum(details: string): boolean {
 }
 
 /**
- * Returns the same as `JSON.parse`, which interns strings of up to ten characters. The checksums of a long listing would
- * pile up in V8's table of such strings, and that stalls the thread each time it grows.
+ * Returns the same as `JSON.parse`, which interns strings of up to ten characters. The checksums of a long listing
+ * would pile up in V8's table of such strings, and that stalls the thread each time it grows.
  */
 export function parseDetails(text: string): StoredDetails {
   const sum = SUM.exec(text.slice(-SUM_CHARS))?.[1];

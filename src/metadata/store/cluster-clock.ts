@@ -169,7 +169,9 @@ export class ClusterClock {
     return offsets;
   }
 
-  /** Drops all comparisons if the wall clock was set, or the machine was suspended (which stops the monotonic clock). */
+  /**
+   * Drops all comparisons if the wall clock was set, or the machine was suspended (which stops the monotonic clock).
+   */
   private noticeJump(offsetMs: number): void {
     if (Math.abs(offsetMs - this.ownOffsetMs) > JUMP_MS) {
       this.others.clear();
@@ -179,11 +181,11 @@ export class ClusterClock {
   }
 
   /**
-   * How far the clock of this node is from the time of the majority. If the clocks that are known can't outvote each other,
-   * as on two machines, it is the distance to the farther one.
+   * How far the clock of this node is from the time of the majority. If the clocks that are known can't outvote each
+   * other, as on two machines, it is the distance to the farther one.
    *
-   * After a node has stopped responding, the time of the majority rests on old comparisons for an hour. A clock that goes
-   * wrong in that hour refuses clients all the same, so the latest comparison with each node counts here too.
+   * After a node has stopped responding, the time of the majority rests on old comparisons for an hour. A clock that
+   * goes wrong in that hour refuses clients all the same, so the latest comparison with each node counts here too.
    */
   get ownSkewMs(): number {
     const boundsMs = [this.certainMs(), this.newMs()];

@@ -213,7 +213,9 @@ export function storedFormOf(version: Version): ParsedRow {
   return { id, bucket, name, expiresMs: version.expiresMs, sizeBytes: version.sizeBytes, details };
 }
 
-/** Returns the blobs that a row refers to. It ignores the kind, so that a corrupt size can't make a blob look unused. */
+/**
+ * Returns the blobs that a row refers to. It ignores the kind, so that a corrupt size can't make a blob look unused.
+ */
 export function blobsOf({ details }: Pick<MetadataRow, "details">): readonly ObjectPart[] {
   return (details as StoredDetails).parts;
 }

@@ -53,7 +53,10 @@ export interface Condition {
   /** The id of the pending version to publish, or a new id for a delete marker. */
   readonly id: string;
   readonly isDeletion: boolean;
-  /** If set, the existing version `id` is permanently deleted or gets another lock. `expected` is then `ANY_STATE` or exact. */
+  /**
+   * If set, the existing version `id` is permanently deleted or gets another lock. `expected` is then `ANY_STATE` or
+   * exact.
+   */
   readonly ofVersion?: VersionChange | undefined;
   /** If set, the write is a `RecordUpdate`. */
   readonly recordIds?: readonly string[] | undefined;
@@ -66,7 +69,10 @@ export interface Condition {
   readonly expiredMs: number;
 }
 
-/** `repeated`: the write has taken effect before. `ended`: its upload was aborted, or its bucket is deleted. `etag`, `refusal`: it is refused. */
+/**
+ * `repeated`: the write has taken effect before. `ended`: its upload was aborted, or its bucket is deleted. `etag`,
+ * `refusal`: it is refused.
+ */
 export type Verdict = "done" | "repeated" | "ended" | { readonly etag: string | null } | { readonly refusal: string };
 
 /** A batch of writes that stay invisible until the proposal is chosen. */

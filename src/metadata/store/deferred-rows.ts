@@ -13,14 +13,18 @@ export const DEFERRED_MAX_COUNT = 32;
 export class DeferredRows {
   private readonly metastore: Pick<MetadataStore, "write">;
   private readonly rows = new Map<string, NewVersion>();
-  /** Failed uploads whose row is unwritten. They count toward the limit, so a full disk orphans no more than a crash. */
+  /**
+   * Failed uploads whose row is unwritten. They count toward the limit, so a full disk orphans no more than a crash.
+   */
   private readonly owed: string[] = [];
 
   constructor(metastore: Pick<MetadataStore, "write">) {
     this.metastore = metastore;
   }
 
-  /** If true, `published` or `failed` must follow. Encrypted uploads need a row, to mark their encryption key as used. */
+  /**
+   * If true, `published` or `failed` must follow. Encrypted uploads need a row, to mark their encryption key as used.
+   */
   take(row: NewVersion): boolean {
     if (this.rows.size >= DEFERRED_MAX_COUNT || row.sizeBytes > DEFERRED_MAX_BYTES) return false;
     if (row.bucket === SYSTEM_BUCKET || hasEncryption(row.details)) return false;

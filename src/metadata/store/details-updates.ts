@@ -2,8 +2,8 @@
  * Encodes the changes of a row's details. Each function returns the new text with a new checksum, and keeps the fields
  * that it does not know. Nodes compare these texts, so the order of the fields is part of the format.
  *
- * A caller must check `isIntact` before it changes a published row. Otherwise the new checksum would certify the damage,
- * and the row would replace the intact copies on other nodes.
+ * A caller must check `isIntact` before it changes a published row. Otherwise the new checksum would certify the
+ * damage, and the row would replace the intact copies on other nodes.
  */
 
 import {
@@ -63,8 +63,8 @@ export function readingsToStore({ timesMs }: SqliteFile, atMs: number): readonly
 }
 
 /**
- * Sets stored fields. The mutable ones move to the end, so that the text does not depend on the order of changes. No change
- * lowers `madePrivateMs`.
+ * Sets stored fields. The mutable ones move to the end, so that the text does not depend on the order of changes. No
+ * change lowers `madePrivateMs`.
  */
 export function updatedDetails(row: CheckedColumns, changes: Partial<StoredDetails>): string {
   const { sum: _former, ...former } = JSON.parse(row.details);
@@ -82,8 +82,9 @@ export function updatedDetails(row: CheckedColumns, changes: Partial<StoredDetai
 /**
  * Changes attributes. Their modification time exceeds all earlier ones, even under clock skew.
  *
- * `isCurrent`: a client changes the current version, so heirs get the change too (`versions/inheritance.ts`). Its time must
- * then also exceed whatever an heir may have seen. Other changes must not get that minimum: an import counts its times from 1.
+ * `isCurrent`: a client changes the current version, so heirs get the change too (`versions/inheritance.ts`). Its time
+ * must then also exceed whatever an heir may have seen. Other changes must not get that minimum: an import counts its
+ * times from 1.
  */
 export function withAttributes(
   row: CheckedColumns,

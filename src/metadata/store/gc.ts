@@ -43,8 +43,8 @@ export const PURGE_AFTER_MS = 86_400_000;
 export const DELETED_BLOBS = collection("blobs/", {});
 
 /**
- * Leftovers have a horizon, like a bucket of this name, so that all nodes follow the first one that removes them. A node
- * that kept its replicas would try again and again to repair those of the others.
+ * Leftovers have a horizon, like a bucket of this name, so that all nodes follow the first one that removes them. A
+ * node that kept its replicas would try again and again to repair those of the others.
  */
 const LEFTOVERS = "(leftovers)";
 
@@ -267,7 +267,9 @@ function noteBlobsOf(db: SqliteFile, { details }: EndedRow): void {
   for (const { key } of details.parts ?? []) db.run("INSERT OR IGNORE INTO deleted_blobs VALUES (?, ?)", key, db.nowMs);
 }
 
-/** Leaves out the blobs of a part or a former content that another row has taken over. They are removed with that row. */
+/**
+ * Leaves out the blobs of a part or a former content that another row has taken over. They are removed with that row.
+ */
 function withRemovable(db: SqliteFile, ended: EndedRow): EndedRow[] {
   const uploadId = uploadOf(ended);
   const ownerId = uploadId ?? FORMER_CONTENTS.keyOf(ended);

@@ -60,7 +60,9 @@ export interface ListOptions {
   readonly mustPause?: () => boolean;
   /** Cancels a listing between its steps. */
   readonly signal?: AbortSignal | undefined;
-  /** Allows a listing of the past to return a short page. S3 requests get none, because some clients would stop there. */
+  /**
+   * Allows a listing of the past to return a short page. S3 requests get none, because some clients would stop there.
+   */
   readonly budget?: ScanBudget | undefined;
   readonly limit: number;
 }
@@ -73,7 +75,9 @@ export interface Listing<Entry = ObjectVersion> {
   readonly next: string | null;
   /** The last object key or common prefix in the page, or "". */
   readonly last: string;
-  /** The budget is spent. The page may even be empty, and `last` is the position that it has reached: see `resumeAfter`. */
+  /**
+   * The budget is spent. The page may even be empty, and `last` is the position that it has reached: see `resumeAfter`.
+   */
   readonly isShort?: true;
 }
 
@@ -301,7 +305,9 @@ export function claimNames(db: SqliteFile): string[] {
   return db.all<{ name: string }>(sql, SYSTEM_BUCKET).map(({ name }) => name);
 }
 
-/** Returns the greatest id, which begins with the latest time that any node has used. Ids without a time don't count. */
+/**
+ * Returns the greatest id, which begins with the latest time that any node has used. Ids without a time don't count.
+ */
 export function greatestId(db: SqliteFile): string | null {
   return db.getColumns<[string | null]>("SELECT max(id) FROM versions WHERE id >= '000000000001'")?.[0] ?? null;
 }

@@ -51,7 +51,9 @@ export function mergeRows(own: VersionRow | undefined, theirs: VersionRecord, is
 /** The columns by which two copies of a row compete. */
 export type RowCopy = Pick<VersionRow, "id" | "state" | "changed_ms" | "size" | "details">;
 
-/** Whether an offered copy of a row replaces the stored one. The first difference decides, and a tie changes nothing. */
+/**
+ * Whether an offered copy of a row replaces the stored one. The first difference decides, and a tie changes nothing.
+ */
 export function supersedes(offered: RowCopy, stored: RowCopy): boolean {
   const a = progressOf(offered);
   const b = progressOf(stored);
@@ -131,9 +133,9 @@ export function mergedDetails(row: CheckedColumns, theirDetails: string): string
  * Returns the details of the copy that has won as a whole, with the ACL and the tags of the other copy where those were
  * set later. Returns null if the winner lacks nothing. Both copies must be intact and published.
  *
- * A copy wins as a whole because it has ended or was published again, which says nothing about its attributes. If it dropped
- * them, an acknowledged PutObjectAcl would be lost to a repeated completion, or to an overwrite, whose new version inherits
- * from the ended one.
+ * A copy wins as a whole because it has ended or was published again, which says nothing about its attributes. If it
+ * dropped them, an acknowledged PutObjectAcl would be lost to a repeated completion, or to an overwrite, whose new
+ * version inherits from the ended one.
  */
 export function withLaterAttributes(winner: CheckedColumns, loserDetails: string): string | null {
   const own = decodeHistory(winner);

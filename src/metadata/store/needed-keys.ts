@@ -12,9 +12,10 @@ import { horizonMs, purgedMs } from "./versions/horizons.ts";
 /**
  * Like `keyUses`, but a key that this node does not hold counts only the versions that a client could still get.
  *
- * The others merely wait for garbage collection, which needs no key: they were purged, are beyond their bucket's horizon,
- * or are the former content of a re-encrypted version. An operator removes a key once the running nodes have collected
- * these. A node that was away, or has a new disk, gets such rows later, and must not ask for the key because of them.
+ * The others merely wait for garbage collection, which needs no key: they were purged, are beyond their bucket's
+ * horizon, or are the former content of a re-encrypted version. An operator removes a key once the running nodes have
+ * collected these. A node that was away, or has a new disk, gets such rows later, and must not ask for the key because
+ * of them.
  */
 export function neededKeys(db: SqliteFile, nowMs: number, isHeld: (id: string) => boolean): Map<string, number> {
   const uses = keyUses(db);

@@ -1,6 +1,6 @@
 /**
- * Indexes that only make requests faster. An upgraded node builds them at its first start. If it can't, it works without
- * them, because a node with a full disk must still be able to delete objects.
+ * Indexes that only make requests faster. An upgraded node builds them at its first start. If it can't, it works
+ * without them, because a node with a full disk must still be able to delete objects.
  */
 
 import { ENDED_RANK } from "./order.ts";

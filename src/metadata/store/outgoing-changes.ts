@@ -85,7 +85,9 @@ function canResume(db: SqliteFile, { epoch, seen, reached }: Bookmark): boolean 
   return covers(then.since, then.purged);
 }
 
-/** Counts the objects among the rows that the peer has. It yields an empty part after each step, to let requests pass. */
+/**
+ * Counts the objects among the rows that the peer has. It yields an empty part after each step, to let requests pass.
+ */
 function* countSent(db: SqliteFile, sent: Vector): Generator<ChangesPart, number> {
   const sql = `SELECT max(number), total(state IN (${LIVE}, ${NONCURRENT}) AND ${IS_OBJECT}) FROM (
     SELECT number, state, size FROM versions INDEXED BY changes

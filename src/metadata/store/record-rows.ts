@@ -60,7 +60,9 @@ const LOOKUP = `SELECT id FROM versions INDEXED BY live WHERE ${LIVE_OF_KEY}`;
 const BY_AGE = `SELECT * FROM versions WHERE id IN (SELECT id FROM versions INDEXED BY by_age
   WHERE ${FOLLOWS_RULE} AND bucket = '${SYSTEM_BUCKET}' AND ${MODIFIED} = 0)`;
 
-/** Returns the entries in a range of names, by default those of one name. Of several for a name, the last one counts. */
+/**
+ * Returns the entries in a range of names, by default those of one name. Of several for a name, the last one counts.
+ */
 export function recordEntries(db: SqliteFile, from: string, end: string | null = `${from}\0`): Entry[] {
   const rows = db.all<JoinedRow>(BY_NAME, from, end ?? new Uint8Array());
   return rows.map((row) => entryOf(row, row.entry_id, row.entry_name)).sort(byNameAndId);

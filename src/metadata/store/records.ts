@@ -34,9 +34,9 @@ export interface RecordBatch {
 }
 
 /**
- * Typed access to what cask stores about itself, such as bucket settings, access keys and policies. Reads and writes are
- * local: wrap them in `Replicator.read` or `Replicator.write` to make them consistent across the cluster. If a new value
- * depends on the former one, use `updateRecord`.
+ * Typed access to what cask stores about itself, such as bucket settings, access keys and policies. Reads and writes
+ * are local: wrap them in `Replicator.read` or `Replicator.write` to make them consistent across the cluster. If a new
+ * value depends on the former one, use `updateRecord`.
  */
 export class Records {
   /** Called when a record is found to be corrupt. */
@@ -153,8 +153,8 @@ export class Records {
   }
 
   /**
-   * Saves the first use its verification, which reads all records at once, unless one of them is damaged. `checks` keeps
-   * a statement open, so nothing else may use the database yet.
+   * Saves the first use its verification, which reads all records at once, unless one of them is damaged. `checks`
+   * keeps a statement open, so nothing else may use the database yet.
    */
   async verifyAtStart(checks: Iterable<boolean>, pacer: Pacer): Promise<void> {
     try {
@@ -166,8 +166,8 @@ export class Records {
   }
 
   /**
-   * The records whose rows are corrupt. The first call verifies all records. If it finds damage, they are verified again
-   * whenever a record has changed, because that may have repaired it.
+   * The records whose rows are corrupt. The first call verifies all records. If it finds damage, they are verified
+   * again whenever a record has changed, because that may have repaired it.
    */
   get corrupt(): readonly Entry[] {
     const { damage, store } = this;

@@ -103,7 +103,9 @@ export class MetadataRoom {
     throw new CaskError("NO_SPACE", `${subject} no room for metadata: ${SPACE_ADVICE}`);
   }
 
-  /** `source` is the UUID of a peer whose answer did not fit, or the name of a write that this node can't do without. */
+  /**
+   * `source` is the UUID of a peer whose answer did not fit, or the name of a write that this node can't do without.
+   */
   noteRefused(kind: Refusal["kind"], source: string): void {
     this.failing.set(source, { kind, hadBallast: kind === "write" || this.mayAllRowsUseBallast });
   }

@@ -37,8 +37,8 @@ export function requireRoom(db: SqliteFile, neededBytes: number): void {
 }
 
 /**
- * Makes a write throw NO_SPACE if its new pages fit into the log, but not into the database as well. That log could never
- * start over, and would take all space that is released for deletions.
+ * Makes a write throw NO_SPACE if its new pages fit into the log, but not into the database as well. That log could
+ * never start over, and would take all space that is released for deletions.
  */
 export function leavingRoomForCheckpoint<Args extends unknown[], Result>(
   write: (db: SqliteFile, ...args: Args) => Result,

@@ -6,7 +6,9 @@ const SCANNED_ROWS_MAX = 20_000;
 /** This limit matters only on slow disks. The CLI waits 30 seconds for a response. */
 const SCAN_MAX_MS = 5_000;
 
-/** Limits how many rows a listing may read without returning them. Once it is spent, the listing returns a short page. */
+/**
+ * Limits how many rows a listing may read without returning them. Once it is spent, the listing returns a short page.
+ */
 export class ScanBudget {
   private readonly clock: Pick<Clock, "nowMs">;
   private rowsLeft: number;

@@ -44,7 +44,9 @@ export const UNCERTAIN_MS = Date.UTC(10_000, 0);
 const SQLITE_CORRUPT = 11;
 const SQLITE_NOTADB = 26;
 
-/** Whether SQLite has found a damaged page, or another file than a database. The low byte is the primary result code. */
+/**
+ * Whether SQLite has found a damaged page, or another file than a database. The low byte is the primary result code.
+ */
 export function isDamagedFile(error: unknown): boolean {
   const { errcode = 0 } = (error ?? {}) as { errcode?: number };
   return [SQLITE_CORRUPT, SQLITE_NOTADB].includes(errcode & 0xff);
@@ -103,7 +105,8 @@ export class SqliteFile {
     try {
       this.db.exec(`PRAGMA cache_size = -${Math.floor(memorySizes().sqliteCacheBytes / 1_024)}`);
     } catch (error) {
-      // A forgotten connection would keep SQLite's record of this file's locks alive, and so defeat the next exclusive one.
+      // A forgotten connection would keep SQLite's record of this file's locks alive, and so defeat the next exclusive
+      // one.
       this.close();
       throw error;
     }
@@ -227,9 +230,10 @@ export class SqliteFile {
   }
 
   /**
-   * After a failed sync, Linux treats the unwritten pages of the write-ahead log as clean, so the next sync succeeds without
-   * them. They may belong to an earlier transaction of `withoutSync`. Recovery after a power cut would stop at that gap, and
-   * drop all that was acknowledged since. So the log's content moves into the database while the page cache still has it.
+   * After a failed sync, Linux treats the unwritten pages of the write-ahead log as clean, so the next sync succeeds
+   * without them. They may belong to an earlier transaction of `withoutSync`. Recovery after a power cut would stop at
+   * that gap, and drop all that was acknowledged since. So the log's content moves into the database while the page
+   * cache still has it.
    */
   private replaceLog(): void {
     if (!this.truncateLog()) throw new Error("a sync of its log has failed, and a reader still uses that log");
@@ -290,7 +294,9 @@ export class SqliteFile {
     return freeBytes - stageReserveOf(totalBytes);
   }
 
-  /** The space that new rows can take: the unused pages of the file, and what is free on its disk after a checkpoint. */
+  /**
+   * The space that new rows can take: the unused pages of the file, and what is free on its disk after a checkpoint.
+   */
   freeBytes(): number {
     const pragma = (name: string) => Number(this.get(`PRAGMA ${name}`)?.[name]);
     const usedBytes = (pragma("page_count") - pragma("freelist_count")) * pragma("page_size");

@@ -108,7 +108,10 @@ export function openMainTable(path: string, onDamaged: () => void): MetadataTabl
   return tableOf(path, { onDamaged });
 }
 
-/** Opens any other connection, which reports damage only by throwing CORRUPT. `SqliteFileOptions` explains the arguments. */
+/**
+ * Opens any other connection, which reports damage only by throwing CORRUPT. `SqliteFileOptions` explains the
+ * arguments.
+ */
 export function openTable(path: string, series?: string, image?: Uint8Array): MetadataTable {
   return tableOf(path, { series, image, onDamaged: () => undefined });
 }

@@ -15,7 +15,9 @@ import { LIVE, OPEN } from "./stored-row.ts";
 /** The name of a mark begins with this text. */
 export const MARK = "retired-";
 
-/** Returns the text with which the series of a node begin, so that it recognises them in an older copy of its folder. */
+/**
+ * Returns the text with which the series of a node begin, so that it recognises them in an older copy of its folder.
+ */
 export function ownerOf(uuid: string): string {
   return `${hash("sha1", uuid).slice(0, 8)}.`;
 }

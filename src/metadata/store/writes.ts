@@ -23,8 +23,8 @@ import { adoptContent, rewrite } from "./versions/rewrites.ts";
 import { resizeLog } from "./versions/space.ts";
 
 /**
- * How much of the ballast a write may spend on a full disk. Replication gets only half, because it may never stop, and the
- * removal of deleted data needs space too.
+ * How much of the ballast a write may spend on a full disk. Replication gets only half, because it may never stop, and
+ * the removal of deleted data needs space too.
  */
 export type BallastShare = "none" | "half" | "all";
 

@@ -95,7 +95,10 @@ async function warnOfSameDevice({ config, log }: NodeParts, target: string): Pro
   );
 }
 
-/** A node without the setting shows another node's backup. If that node runs but has stopped renewing it, it was switched off. */
+/**
+ * A node without the setting shows another node's backup. If that node runs but has stopped renewing it, it was
+ * switched off.
+ */
 function progressOfPeers({ records, clock }: MetadataStore, view: ClusterView): Progress | null {
   const nowMs = clock.wallMs();
   const isActive = (progress: Progress) => {

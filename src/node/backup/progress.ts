@@ -7,7 +7,10 @@ import type { ContinuousBackupStatus, PruningState, Unsent } from "../../protoco
 
 /** A backup is overdue after this many intervals without a complete round. */
 const OVERDUE_INTERVALS_COUNT = 15;
-/** With a long interval, it is overdue after a day and a half at the latest, like a nightly job. So is its daily snapshot. */
+/**
+ * With a long interval, it is overdue after a day and a half at the latest, like a nightly job. So is its daily
+ * snapshot.
+ */
 const OVERDUE_MAX_MS = 36 * 3_600_000;
 
 const SHAPE = v.object({ target: v.string(), everyMs: v.number(), sinceMs: v.number(), renewedMs: v.number() });

@@ -24,7 +24,10 @@ const { createServer } = process.getBuiltinModule("node:http");
 
 const SMALL_HEAP_FLAGS = ["--max-semi-space-size=2", "--heap-growing-percent=30", "--v8-pool-size=1"];
 const TOKEN_BYTES = 32;
-/** A working round renews its lock every minute. One that writes nothing for this long is stuck, as on a dead NFS server. */
+/**
+ * A working round renews its lock every minute. One that writes nothing for this long is stuck, as on a dead NFS
+ * server.
+ */
 const STUCK_MS = 10 * 60_000;
 /** The time in which a stopping process removes its lock and its unfinished uploads. */
 const CLEAN_UP_MS = 3_000;

@@ -63,7 +63,8 @@ export class BackupScheduler {
   status(): ContinuousBackupStatus {
     const { runner, metastore, hasPassword } = this.options;
     const progress = this.own ? { ...this.own, unsent: runner.unsent } : this.stored();
-    // Until a round has recorded it, this node's setting tells, unless rounds fail: the password may not fit the target.
+    // Until a round has recorded it, this node's setting tells, unless rounds fail: the password may not fit the
+    // target.
     const isEncrypted = progress.isEncrypted ?? (progress.isFailing ? undefined : hasPassword);
     return statusOf({ ...progress, isEncrypted }, metastore.clock.wallMs());
   }
@@ -76,7 +77,8 @@ export class BackupScheduler {
   /** Must be called several times in each interval. It never waits for the target. */
   async step(): Promise<void> {
     const { clock } = this.options;
-    // A failed attempt makes the node report itself as cut off, so it is repeated even if it is now another node's turn.
+    // A failed attempt makes the node report itself as cut off, so it is repeated even if it is now another node's
+    // turn.
     if (this.isOutOfTouch) await this.fetchRecord();
     if (!this.isOwnTurn()) return this.stop();
     if (!this.own && !(await this.takeOver())) return;

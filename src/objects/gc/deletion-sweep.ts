@@ -55,7 +55,9 @@ export class DeletionSweep {
     this.followsFullCopy = false;
   }
 
-  /** A full copy of the metadata restarts even a running sweep, because it may add deletions that the sweep has passed. */
+  /**
+   * A full copy of the metadata restarts even a running sweep, because it may add deletions that the sweep has passed.
+   */
   private beginIfNeeded(): void {
     const { table, wholeAnswersCount: fullCopyCount } = this.options.metastore;
     const hasNewFullCopy = fullCopyCount !== this.seenFullCopyCount;

@@ -24,7 +24,9 @@ export interface PurgeStatus {
   readonly versions: number;
   /** Segment files that still hold deleted data. */
   readonly segments: number;
-  /** The metadata database still holds hashes of purged objects, and is too large to be vacuumed on all nodes at once. */
+  /**
+   * The metadata database still holds hashes of purged objects, and is too large to be vacuumed on all nodes at once.
+   */
   readonly needs_restart: boolean;
   /** The metadata database holds former hashes, and its vacuum waits for this much more free space. */
   readonly needs_bytes?: number | undefined;

@@ -12,7 +12,9 @@ export interface FullDiskOptions extends Uses<"metastore" | "log"> {
   readonly releaseBallast: ((keptBytes: number) => Promise<boolean>) | undefined;
 }
 
-/** Keeps the metadata database writeable on a full disk, without letting its write-ahead log take all of the ballast. */
+/**
+ * Keeps the metadata database writeable on a full disk, without letting its write-ahead log take all of the ballast.
+ */
 export class FullDisk {
   private readonly options: FullDiskOptions;
   private logSize: LogSize = "normal";

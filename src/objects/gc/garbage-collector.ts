@@ -48,13 +48,15 @@ export interface GarbageCollectorOptions
  *
  * 1. *Ending* an object is a change of metadata, which a rollback can undo. One node does it for the cluster.
  * 2. *Removing* its data is final. Every node does that for its own replicas, once the keep period has passed.
- * 3. *Purging* its row forgets that it has ended. A member that had missed the end would then send the live row again, and
- *    the object would be back, without its data. So a row is purged only when every member has its end (`Replicator.stable`).
+ * 3. *Purging* its row forgets that it has ended. A member that had missed the end would then send the live row again,
+ *    and the object would be back, without its data. So a row is purged only when every member has its end
+ *    (`Replicator.stable`).
  *
- * The first two depend on a time and on settings that may be wrong on this node alone. A clock that has jumped ahead would
- * expire everything, so the collector uses only a time that most clocks have reached, and waits if it knows none. A TTL or a
- * keep period may have been changed through a node that this one has not heard from, so it first pulls from a majority. If
- * that fails, it ends nothing, and removes only what a purge or another node's horizon has released already.
+ * The first two depend on a time and on settings that may be wrong on this node alone. A clock that has jumped ahead
+ * would expire everything, so the collector uses only a time that most clocks have reached, and waits if it knows none.
+ * A TTL or a keep period may have been changed through a node that this one has not heard from, so it first pulls from
+ * a majority. If that fails, it ends nothing, and removes only what a purge or another node's horizon has released
+ * already.
  */
 export class GarbageCollector {
   /** The time of the last purge whose data this process has removed, as far as it can. */
@@ -114,8 +116,8 @@ export class GarbageCollector {
   }
 
   /**
-   * Removes data of at least this age that no rollback can bring back, such as unused parts (see `beginLeftoverRemoval`).
-   * Returns false if too few peers respond to decide that safely.
+   * Removes data of at least this age that no rollback can bring back, such as unused parts (see
+   * `beginLeftoverRemoval`). Returns false if too few peers respond to decide that safely.
    */
   async removeLeftovers(ageMs: number): Promise<boolean> {
     const { metastore, replicator } = this.options;
@@ -133,7 +135,10 @@ export class GarbageCollector {
     }
   }
 
-  /** Peers may know of a running backup. It asks all of them, but a majority must do, or one dead node would fill the disks. */
+  /**
+   * Peers may know of a running backup. It asks all of them, but a majority must do, or one dead node would fill the
+   * disks.
+   */
   private async havePeersAnswered(): Promise<boolean> {
     const { replicator } = this.options;
     return (await replicator.pull("all")).length === 0 || (await replicator.pull("majority")).length === 0;
@@ -210,15 +215,17 @@ export class GarbageCollector {
     const keptMs = nowMs - Math.min(shortMs ?? this.options.keepMs, ...buckets.ownKeepMs().values());
     const purgedMs = metastore.table.purgedMs(nowMs);
     const hasNothingDue = !metastore.table.hasEnded(Math.max(keptMs, purgedMs));
-    // All nodes follow this one's horizon, so it must know each running backup and each keep period, of which the longest counts.
+    // All nodes follow this one's horizon, so it must know each running backup and each keep period, of which the
+    // longest counts.
     const mayRaise = hasNothingDue || (await this.havePeersAnswered());
     const keepMs = shortMs ?? Math.max(this.options.keepMs, replicator.othersKeepMs);
     const heldMs = new Backups(metastore).heldSinceMs();
     const untilMs = (periodMs: number) => (mayRaise ? Math.min(nowMs - periodMs, heldMs) : 0);
     const byBucket = new Map([...buckets.ownKeepMs()].map(([bucket, periodMs]) => [bucket, untilMs(periodMs)]));
     const until = byBucket.size === 0 ? untilMs(keepMs) : { ms: untilMs(keepMs), byBucket };
-    // A silent peer may have completed a multipart upload just before it saw the upload's end. The pull does not rule that out.
-    // So the parts stay until every member has that end, which `mayReturn` in `metadata/store/gc.ts` reads from this vector.
+    // A silent peer may have completed a multipart upload just before it saw the upload's end. The pull does not rule
+    // that out. So the parts stay until every member has that end, which `mayReturn` in `metadata/store/gc.ts` reads
+    // from this vector.
     const stable = metastore.table.hasOpenProposal() ? {} : replicator.stable();
     const versions = await metastore.write("beginRemoval", until, BATCH_COUNT, purgedMs, stable);
     return this.finishRemoval(versions, signal);
@@ -271,9 +278,10 @@ export class GarbageCollector {
   /**
    * Whether this node expires objects for the cluster, as the first voter that keeps up.
    *
-   * Several may believe so, and the choice only saves work. Each ends versions by their ids, after its own pull from a majority,
-   * and two ends of one version merge into the earlier one. Two nodes that evict from a full bucket at once both take the least
-   * recently used objects that they know, so the bucket may at worst end up somewhat below its limit.
+   * Several may believe so, and the choice only saves work. Each ends versions by their ids, after its own pull from a
+   * majority, and two ends of one version merge into the earlier one. Two nodes that evict from a full bucket at once
+   * both take the least recently used objects that they know, so the bucket may at worst end up somewhat below its
+   * limit.
    */
   isFirst(): boolean {
     const { metastore, replicator, view } = this.options;

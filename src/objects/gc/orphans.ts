@@ -82,8 +82,9 @@ export class Orphans {
   }
 
   /**
-   * Samples the first replicas, so that operators learn of lost metadata. That happens while a node is down, or on the nodes that
-   * send it replicas. So a node without new replicas does not repeat the sample, which on S3 it would pay for.
+   * Samples the first replicas, so that operators learn of lost metadata. That happens while a node is down, or on the
+   * nodes that send it replicas. So a node without new replicas does not repeat the sample, which on S3 it would pay
+   * for.
    */
   async check(signal: AbortSignal): Promise<StepResult> {
     const addedCount = this.options.backend.added.count;

@@ -1,4 +1,7 @@
-/** Reads the footers of this node's replicas. They are the only way from a blob hash to its row, because no index has hashes. */
+/**
+ * Reads the footers of this node's replicas. They are the only way from a blob hash to its row, because no index has
+ * hashes.
+ */
 
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";

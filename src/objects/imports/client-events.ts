@@ -17,7 +17,9 @@ interface Watched {
   readonly hadLifecycle: boolean;
 }
 
-/** Finds out whether clients have written or deleted objects in an imported bucket. An import itself causes no events. */
+/**
+ * Finds out whether clients have written or deleted objects in an imported bucket. An import itself causes no events.
+ */
 export class ClientEvents {
   private readonly options: Uses<"metastore">;
   /** For each claim, the position up to which all events were those of lifecycle rules. */

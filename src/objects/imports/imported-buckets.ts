@@ -123,8 +123,8 @@ export class ImportedBuckets {
   }
 
   /**
-   * Whether a client has changed the bucket in cask: deleted it, changed a setting, or written or deleted an object. From
-   * then on, the source has no say. Call it after a read barrier.
+   * Whether a client has changed the bucket in cask: deleted it, changed a setting, or written or deleted an object.
+   * From then on, the source has no say. Call it after a read barrier.
    *
    * A change of tags, an ACL or a lock causes no event, so only a listing of all versions finds it (`listImported`).
    */

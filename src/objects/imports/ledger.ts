@@ -79,7 +79,9 @@ export class ImportLedger {
     });
   }
 
-  /** Resolves with whether the subject needed the change. Rejects with PRECONDITION_FAILED if it is not the import's. */
+  /**
+   * Resolves with whether the subject needed the change. Rejects with PRECONDITION_FAILED if it is not the import's.
+   */
   reconcile(subject: Subject, isDryRun: boolean): Promise<boolean> {
     return this.mutex.run(subject.name, async () => {
       const entry = await this.options.replicator.read(() => this.entryOf(subject.name));

@@ -45,8 +45,8 @@ export function accessDigestOf({ acl, publicAccessBlock, ownership, policy }: Bu
 }
 
 /**
- * A set-up script that runs on both servers sends the same policy to each, but MinIO shows it in its own spelling. So this
- * ignores names, the order of statements and values, and whether a single value is in a list. It also ignores the
+ * A set-up script that runs on both servers sends the same policy to each, but MinIO shows it in its own spelling. So
+ * this ignores names, the order of statements and values, and whether a single value is in a list. It also ignores the
  * principal, because cask accepts only one.
  */
 export function meaningOfPolicy(policy: string | null): unknown {

@@ -151,8 +151,9 @@ export class MultipartUploads {
   }
 
   /**
-   * Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. It asks no peer about an upload that
-   * this node knows, although another node may have ended it. So each operation calls it again after its read barrier.
+   * Returns an unfinished upload. Rejects with NOT_FOUND, or DONT_KNOW if uncertain. It asks no peer about an upload
+   * that this node knows, although another node may have ended it. So each operation calls it again after its read
+   * barrier.
    */
   async find(id: string): Promise<UnfinishedUpload> {
     const { metastore, replicator } = this.options;

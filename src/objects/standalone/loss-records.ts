@@ -13,7 +13,9 @@ const PAGE_COUNT = 200;
 
 export type LossRecordsOptions = Uses<"metastore" | "replicator">;
 
-/** Shares what one node or one backup has found out about standalone blobs with all nodes. Intact blobs have no record. */
+/**
+ * Shares what one node or one backup has found out about standalone blobs with all nodes. Intact blobs have no record.
+ */
 export class LossRecords {
   private readonly options: LossRecordsOptions;
   /** Cached, because each upload asks. */

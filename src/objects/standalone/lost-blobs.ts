@@ -83,8 +83,8 @@ export class LostBlobs {
   }
 
   /**
-   * Must be called when a client uploads a blob, a replica of it is quarantined, or a backup lists it. One that was given
-   * up has come back then, in whichever way, and its next loss must be reported again. Never rejects.
+   * Must be called when a client uploads a blob, a replica of it is quarantined, or a backup lists it. One that was
+   * given up has come back then, in whichever way, and its next loss must be reported again. Never rejects.
    */
   noteWitnessed(keys: readonly Key[]): Promise<void> {
     return this.tryToRecord(keys, (some) => this.options.records.forgetAccepted(some));
@@ -161,7 +161,9 @@ export class LostBlobs {
     return replicator.catchUpWith("quorum");
   }
 
-  /** A full disk must neither hide a loss nor stop a backup. The witnesses stay, so the next attempt makes up for it. */
+  /**
+   * A full disk must neither hide a loss nor stop a backup. The witnesses stay, so the next attempt makes up for it.
+   */
   private async tryToRecord(keys: readonly Key[], write: (keys: readonly Key[]) => Promise<void>): Promise<void> {
     try {
       for (let at = 0; at < keys.length; at += BATCH_COUNT) await write(keys.slice(at, at + BATCH_COUNT));

@@ -79,7 +79,9 @@ export class History {
     throw new CaskError("NOT_FOUND", "the object has no such version, or its data is no longer kept");
   }
 
-  /** Returns the version that was current at a time. Rejects with NOT_FOUND, or DONT_KNOW if clocks were skewed then. */
+  /**
+   * Returns the version that was current at a time. Rejects with NOT_FOUND, or DONT_KNOW if clocks were skewed then.
+   */
   async findAt(bucket: string, name: string, atMs: number, signal?: AbortSignal): Promise<ObjectVersion> {
     const { metastore } = this.options;
     const query = { ...onlyKey(name), limit: 1, withParts: true, signal };
@@ -169,7 +171,8 @@ export class History {
   keptSinceMs(bucket: string, nowMs = this.options.metastore.clock.wallMs()): number {
     const { metastore, buckets } = this.options;
     const { sinceMs = 0 } = buckets.history(bucket).keep ?? {};
-    // A longer keep period does not bring back what was collected before it was set. A future time is from a wrong clock.
+    // A longer keep period does not bring back what was collected before it was set. A future time is from a wrong
+    // clock.
     const bySettingMs = sinceMs > nowMs ? 0 : sinceMs;
     const byMetadataMs = metastore.table.knownSinceMs(bucket, nowMs);
     const byPeriodMs = nowMs - this.keepMs(bucket);
@@ -218,14 +221,15 @@ export class History {
   }
 
   /**
-   * Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that, or if it no longer
-   * meets `expected`, which is an `exactVersionCondition`.
+   * Destroys a version, or changes its lock. Rejects with FORBIDDEN if its lock or `onlyIf` forbid that, or if it no
+   * longer meets `expected`, which is an `exactVersionCondition`.
    */
   async change({ bucket, name, id }: VersionAddress, ofVersion: VersionChange, by?: string, expected = ANY_STATE) {
     const change = { bucket, name, id, expected, ofVersion, ...(by && { by }) };
     await this.options.replicator.decide(change).catch(async (error: unknown) => {
       if (!hasCode(error, "PRECONDITION_FAILED")) throw error;
-      // A lock that has lost to the deletion of its version is not forbidden. The next attempt gets 404, or another version.
+      // A lock that has lost to the deletion of its version is not forbidden. The next attempt gets 404, or another
+      // version.
       const hasEnded = () => this.options.metastore.table.version(id)?.state !== "live";
       if (ofVersion.kind !== "destroy" && (await this.read({ bucket, name }, hasEnded))) {
         throw new CaskError("DONT_KNOW", "nothing was changed, because the version was deleted meanwhile: try again");

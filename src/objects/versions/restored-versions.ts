@@ -78,9 +78,9 @@ export class RestoredVersions {
 }
 
 /**
- * Unless a version has an order of its own, its id is part of its order. Copies onto itself and conditional writes name that
- * order to stand right after it. So a version that comes back under another id takes its former order along, or it could end
- * up above them.
+ * Unless a version has an order of its own, its id is part of its order. Copies onto itself and conditional writes name
+ * that order to stand right after it. So a version that comes back under another id takes its former order along, or it
+ * could end up above them.
  */
 function withExplicitOrder({ id, ...saved }: Pick<ObjectVersion, "id"> & Placement): Placement {
   const { shownMs, isVersioned, timesMs, foreignId } = saved;

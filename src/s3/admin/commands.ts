@@ -80,7 +80,9 @@ function attaching(how: "attach" | "detach", field: string): Command {
   return { isEncrypted: true, run };
 }
 
-/** `consoleAdmin` is stored, not built in, so that nodes of every version know it. No policy can allow administration. */
+/**
+ * `consoleAdmin` is stored, not built in, so that nodes of every version know it. No policy can allow administration.
+ */
 async function attach({ policies, log }: S3Context, user: string, names: string[], how: "attach" | "detach" | "only") {
   const wantsAdmin = how !== "detach" && names.includes("consoleAdmin");
   if (wantsAdmin && !(await policies.list()).has("consoleAdmin"))

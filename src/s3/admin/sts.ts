@@ -102,7 +102,10 @@ async function assume(
   };
 }
 
-/** The signature must cover the body, whatever its headers say. Otherwise a captured request would work with another policy. */
+/**
+ * The signature must cover the body, whatever its headers say. Otherwise a captured request would work with another
+ * policy.
+ */
 function signerOf(context: S3Context, request: S3Request, body: Buffer): AccessKey {
   if (!request.http.headers.authorization?.startsWith("AWS4-") || request.query.has("Signature")) {
     throw new S3Error(403, "AccessDenied", "AssumeRole needs Signature Version 4 in the Authorization header");

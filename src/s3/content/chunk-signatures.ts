@@ -14,8 +14,8 @@ export interface ChunkSigner {
 }
 
 /**
- * Checks the signatures of an aws-chunked body. Each covers the previous one, so that chunks can't be moved. Another thread
- * may hash the chunks, but the signing key stays on this one.
+ * Checks the signatures of an aws-chunked body. Each covers the previous one, so that chunks can't be moved. Another
+ * thread may hash the chunks, but the signing key stays on this one.
  */
 export class ChunkSignatures {
   private readonly signer: ChunkSigner;

@@ -10,8 +10,8 @@ const LINK = /^\/api\/v1\/buckets\/([a-z0-9][a-z0-9.-]*)\/objects\/download\?(.*
 const NO_VERSION = ["", "null", "undefined"];
 
 /**
- * Returns where such a link leads now, or null for any other request. It looks nothing up, so it reveals nothing, and the
- * new address authorizes the download.
+ * Returns where such a link leads now, or null for any other request. It looks nothing up, so it reveals nothing, and
+ * the new address authorizes the download.
  */
 export function locationOfConsoleLink(req: IncomingMessage, s3Port: number | undefined): string | null {
   const [, bucket, search] = LINK.exec(req.url as string) ?? [];
@@ -28,7 +28,9 @@ export function locationOfConsoleLink(req: IncomingMessage, s3Port: number | und
   return `//${hostname}:${s3Port}/${bucket}/${encodeURIComponent(name)}?${new URLSearchParams({ versionId })}`;
 }
 
-/** Older consoles wrote the object key in Base64. Many plain keys are valid Base64 too, but don't decode to a file name. */
+/**
+ * Older consoles wrote the object key in Base64. Many plain keys are valid Base64 too, but don't decode to a file name.
+ */
 function objectKeyIn(prefix: string): string {
   const base64 = prefix.replaceAll(" ", "+"); // they did not escape it
   const bytes = Buffer.from(base64, "base64");

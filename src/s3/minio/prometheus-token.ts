@@ -1,4 +1,7 @@
-/** The bearer tokens of `mc admin prometheus generate`: JWTs that are signed with the secret of the access key that they name. */
+/**
+ * The bearer tokens of `mc admin prometheus generate`: JWTs that are signed with the secret of the access key that they
+ * name.
+ */
 
 import type { IncomingMessage } from "node:http";
 import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
@@ -10,8 +13,8 @@ import type { S3Context } from "../../serving/context.ts";
 const BEARER_JWT = /^bearer (eyJ[\w-]*\.[\w-]+\.[\w-]+)$/i;
 
 /**
- * Returns false if the request has no valid token. Rejects if its access key may not read the metrics. Such a token lasts a
- * hundred years and lies in the settings of Prometheus, so it must count for nothing else.
+ * Returns false if the request has no valid token. Rejects if its access key may not read the metrics. Such a token
+ * lasts a hundred years and lies in the settings of Prometheus, so it must count for nothing else.
  */
 export async function admitPrometheusToken(context: S3Context, req: IncomingMessage): Promise<boolean> {
   const { access } = context;

@@ -36,7 +36,9 @@ export function masterIdOf({ objects }: Context, kmsKeyId: string): string | und
   return objects.keyring.idOf(kmsKeyId.replace(/^arn:aws:kms:/, ""));
 }
 
-/** Returns what to store for default encryption. Rejects if the master key is unusable, because each upload would fail. */
+/**
+ * Returns what to store for default encryption. Rejects if the master key is unusable, because each upload would fail.
+ */
 export async function encryptionChange(
   context: Context,
   bucket: string,

@@ -62,7 +62,10 @@ function dataBytesOf(sizes: ObjectSizes, blobsCount: number, sampledBytes: numbe
   return objectBytes + Math.min(otherBytes, unexplainedBytes);
 }
 
-/** How much data fits with all its replicas. However large a drive is, it holds only one, and the others need room for the rest. */
+/**
+ * How much data fits with all its replicas. However large a drive is, it holds only one, and the others need room for
+ * the rest.
+ */
 export function usableBytesOf(driveBytes: readonly number[], replication: number): number {
   if (driveBytes.length === 0) return 0;
   const largestFirst = driveBytes.toSorted((a, b) => b - a);

@@ -36,7 +36,9 @@ export function coverageOf(node: TimedAges, all: readonly TimedAges[], cutoff: C
   };
 }
 
-/** What a running node lacks for a clean audit that began after the cutoff. `node` is undefined if it reports no ages. */
+/**
+ * What a running node lacks for a clean audit that began after the cutoff. `node` is undefined if it reports no ages.
+ */
 export function auditStateOf(node: TimedAges | undefined, cutoff: Cutoff): NodeState["audit"] {
   if (!cutoff.needsComparison) return undefined;
   if (!node?.audit) return "unsupported";

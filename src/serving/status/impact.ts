@@ -1,8 +1,9 @@
 /**
  * Decides whether a machine may stop, and what still works while some are down.
  *
- * An operator acts on a forecast, so it errs in one direction only: a doubt keeps a machine running. The quorums are counted by the
- * same functions that requests use, with the nodes that would remain in place of those that have answered.
+ * An operator acts on a forecast, so it errs in one direction only: a doubt keeps a machine running. The quorums are
+ * counted by the same functions that requests use, with the nodes that would remain in place of those that have
+ * answered.
  */
 
 import {
@@ -35,7 +36,10 @@ export interface NodeState {
   readonly isDrained: boolean;
   /** The owners have all blobs that this node had when the cluster last changed. */
   readonly isCaughtUp: boolean;
-  /** Some of its blobs from before the `Cutoff` may lack replicas. Only running nodes since 0.7 tell this and the next two. */
+  /**
+   * Some of its blobs from before the `Cutoff` may lack replicas. Only running nodes since 0.7 tell this and the next
+   * two.
+   */
   readonly isBehindCutoff?: boolean;
   /** Some of its blobs may lack replicas, even if only the latest ones. */
   readonly mayHaveGaps?: boolean;
@@ -109,7 +113,9 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   };
 }
 
-/** Returns which metadata operations the remaining nodes can serve. `isForecast`: some of the missing nodes still run. */
+/**
+ * Returns which metadata operations the remaining nodes can serve. `isForecast`: some of the missing nodes still run.
+ */
 function metadataOn(left: readonly NodeState[], cluster: ClusterState, isForecast: boolean) {
   const { nodes, voters, quorum, leastQuorum, staleReads } = cluster;
   const rule = { voterCount: voters.length, quorum, leastQuorum, isStrict: isStrictQuorum(cluster) };
@@ -120,13 +126,14 @@ function metadataOn(left: readonly NodeState[], cluster: ClusterState, isForecas
   // So do the remaining nodes, however few, if they leave out nobody who could have confirmed one.
   const allRespond = nodes.every((node) => left.includes(node) || (node.isLearner && !voters.includes(node.uuid)));
 
-  // A voter that has just resigned is still counted. Its copy keeps changes from being lost, but no request accepts its answer.
+  // A voter that has just resigned is still counted. Its copy keeps changes from being lost, but no request accepts its
+  // answer.
   const votersWithCopy = left.filter(({ uuid, hasMetadata }) => voters.includes(uuid) && hasMetadata);
   const answeringVoters = votersWithCopy.filter(({ isLearner }) => !isLearner);
   const lists = allRespond || includesEveryChange(answeringVoters);
 
-  // A node confirms a write only after it has stored all earlier ones, which takes minutes with a backlog. If a node has not shown
-  // that it has none, that is enough to keep a machine running, but not to report an outage.
+  // A node confirms a write only after it has stored all earlier ones, which takes minutes with a backlog. If a node
+  // has not shown that it has none, that is enough to keep a machine running, but not to report an outage.
   const confirms = ({ isFailing, backlog }: NodeState) =>
     !isFailing && (isForecast ? backlog === undefined : backlog !== "present");
   const confirmingVoterCount = answeringVoters.filter(confirms).length;
@@ -159,9 +166,9 @@ interface Outage {
 /**
  * Whether every blob keeps a replica on the nodes that are left.
  *
- * Nobody has a list of where each blob is, so this counts instead: a blob survives if it has more replicas than there are unusable
- * nodes, or is in more failure domains than those nodes are. Each of the three arguments below proves that by itself. If none
- * applies, the blobs may well survive, but the answer is not "safe".
+ * Nobody has a list of where each blob is, so this counts instead: a blob survives if it has more replicas than there
+ * are unusable nodes, or is in more failure domains than those nodes are. Each of the three arguments below proves that
+ * by itself. If none applies, the blobs may well survive, but the answer is not "safe".
  */
 function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blobs"] {
   if (left.length === 0) return "lost";
@@ -176,15 +183,18 @@ function blobsOn(left: readonly NodeState[], cluster: ClusterState): Impact["blo
   return isSafeByFailureDomains(outage, cluster) ? "safe" : "unknown";
 }
 
-/** No blob was acknowledged with fewer replicas than `leastReplicas`. This needs no report, so it also holds for dead nodes. */
+/**
+ * No blob was acknowledged with fewer replicas than `leastReplicas`. This needs no report, so it also holds for dead
+ * nodes.
+ */
 function isSafeByAcknowledgement({ unusable }: Outage, cluster: ClusterState): boolean {
   return unusable.length < cluster.leastReplicas;
 }
 
 /**
- * Only the blobs of the missing nodes are at risk. If repair has brought those to all of their owners, each has `replication`
- * replicas, or one on every node that accepts blobs if those are fewer. A node that waits for space has caught up as far as it
- * can, but its blobs have fewer replicas than that.
+ * Only the blobs of the missing nodes are at risk. If repair has brought those to all of their owners, each has
+ * `replication` replicas, or one on every node that accepts blobs if those are fewer. A node that waits for space has
+ * caught up as far as it can, but its blobs have fewer replicas than that.
  */
 function isSafeByRepair({ missing, unusable }: Outage, cluster: ClusterState): boolean {
   const writers = cluster.nodes.filter(({ isDrained, isUp, acceptsBlobs }) => !isDrained && isUp && acceptsBlobs);
@@ -192,19 +202,23 @@ function isSafeByRepair({ missing, unusable }: Outage, cluster: ClusterState): b
   return hasAllReplicas && unusable.length < Math.min(cluster.replication, writers.length);
 }
 
-/** A missing node has reported blobs that are in no more failure domains than are missing. Some are probably in exactly those. */
+/**
+ * A missing node has reported blobs that are in no more failure domains than are missing. Some are probably in exactly
+ * those.
+ */
 function takesAllDomainsOfSomeBlobs({ missing }: Outage): boolean {
   return missing.some(({ spread }) => spread !== undefined && spread <= countDomains(missing));
 }
 
 /**
- * A machine with many drives takes more nodes with it than a blob has replicas, so only the failure domains can show that it may
- * stop. A node's `spread` dates from its last comparison, which divides its blobs in two:
+ * A machine with many drives takes more nodes with it than a blob has replicas, so only the failure domains can show
+ * that it may stop. A node's `spread` dates from its last comparison, which divides its blobs in two:
  *
  * - The older ones are in at least that many domains. A node that has reported no spread proves nothing.
- * - The newer ones are covered too if the node has caught up and no upload has left a gap since. Otherwise they have only the
- *   replicas that an acknowledgement requires: `writeQuorum`, and with a majority quorum in two zones. The rule of two zones
- *   does not hold for blobs that are stored by hash, so nodes report whether they may have the only replicas of one.
+ * - The newer ones are covered too if the node has caught up and no upload has left a gap since. Otherwise they have
+ *   only the replicas that an acknowledgement requires: `writeQuorum`, and with a majority quorum in two zones. The
+ *   rule of two zones does not hold for blobs that are stored by hash, so nodes report whether they may have the only
+ *   replicas of one.
  */
 function isSafeByFailureDomains({ missing, unusable }: Outage, cluster: ClusterState): boolean {
   const areOlderSafe = missing.every(({ spread = 0 }) => spread > countDomains(unusable));

@@ -38,7 +38,9 @@ export function* outOfServiceConditions({ cluster, join, writes, replicator }: S
     yield { code: "fetching_metadata", reason: replicator.status().catching_up ?? "is fetching metadata" };
 }
 
-/** Whether the voters that this node can't reach are enough to serve without it. Those that have shut down serve nobody. */
+/**
+ * Whether the voters that this node can't reach are enough to serve without it. Those that have shut down serve nobody.
+ */
 function isCutOff({ cluster, replicator }: StatusContext): boolean {
   if (!replicator.needsMajority) return false;
   const { voters } = replicator.voting();
@@ -46,7 +48,10 @@ function isCutOff({ cluster, replicator }: StatusContext): boolean {
   return 2 * unreachable.length > voters.length;
 }
 
-/** A node that is cut off may be the last one alive, so a port that still serves downloads must stay in the load balancer. */
+/**
+ * A node that is cut off may be the last one alive, so a port that still serves downloads must stay in the load
+ * balancer.
+ */
 function servesStaleReads({ replicator }: StatusContext, port: Port): boolean {
   return port === "s3" ? replicator.staleReads === "always" : replicator.staleReads !== "never";
 }

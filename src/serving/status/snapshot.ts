@@ -50,8 +50,8 @@ export interface ClusterSnapshot extends HealthFacts {
 }
 
 /**
- * Runs `report`, which reads the metadata. If that fails and the drive fails too, this rejects with the drive's error. SQLite's
- * own error would mislead: it usually calls the database damaged, which a node repairs by itself.
+ * Runs `report`, which reads the metadata. If that fails and the drive fails too, this rejects with the drive's error.
+ * SQLite's own error would mislead: it usually calls the database damaged, which a node repairs by itself.
  */
 export async function blamingDrive<T>({ writes, cluster }: StatusContext, report: () => T | Promise<T>): Promise<T> {
   try {
@@ -86,7 +86,10 @@ async function withTotals(context: StatusContext, measuring: Promise<HealthFacts
   };
 }
 
-/** Waits for tests of drives, because one that hangs looks healthy at first, and for the audits and comparisons that it has requested. */
+/**
+ * Waits for tests of drives, because one that hangs looks healthy at first, and for the audits and comparisons that it
+ * has requested.
+ */
 export async function measureConclusively(context: StatusContext, waitedMs?: number): Promise<HealthFacts> {
   const { clock } = context;
   const begunMs = clock.nowMs();

@@ -15,8 +15,8 @@ import { ownReport } from "./report.ts";
 const ASK_TIMEOUT_MS = 1_000;
 
 /**
- * Delays in the network make an audit seem to have begun earlier than it did. One that began right at the cutoff might therefore
- * not count, and the node would list its storage twice.
+ * Delays in the network make an audit seem to have begun earlier than it did. One that began right at the cutoff might
+ * therefore not count, and the node would list its storage twice.
  */
 const AUDIT_MARGIN_MS = 250;
 

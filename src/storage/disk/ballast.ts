@@ -100,9 +100,9 @@ export class Ballast {
   }
 
   /**
-   * Btrfs frees an extent only when no part of it is used, and the whole ballast may be one extent. A truncation also needs
-   * space there, so it can fail on a full disk or at a quota, whereas a deletion may use a reserve of the file system. So on
-   * Btrfs the file is deleted, and `rebuild` soon takes half of the space back.
+   * Btrfs frees an extent only when no part of it is used, and the whole ballast may be one extent. A truncation also
+   * needs space there, so it can fail on a full disk or at a quota, whereas a deletion may use a reserve of the file
+   * system. So on Btrfs the file is deleted, and `rebuild` soon takes half of the space back.
    */
   private async freeDownTo(sizeBytes: number): Promise<void> {
     const isOnBtrfs = await this.files.statfs(this.path).then(isBtrfs, () => false);

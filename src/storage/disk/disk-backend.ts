@@ -247,7 +247,10 @@ export class DiskBackend implements Backend {
     return this.segments.inspection.hasSuspects;
   }
 
-  /** Finds losses that a listing misses, see `Inspection` and `emptiedFiles`. `verify` must read the replica, and quarantine a bad one. */
+  /**
+   * Finds losses that a listing misses, see `Inspection` and `emptiedFiles`. `verify` must read the replica, and
+   * quarantine a bad one.
+   */
   async inspect(verify: (key: Key) => Promise<void>): Promise<void> {
     await this.segments.inspection.run(async (ids) => {
       const isSuspect = (place: RecordLocation | null) => place !== null && ids.has(place.segment);
@@ -456,7 +459,10 @@ export class DiskBackend implements Backend {
     }
   }
 
-  /** This node may have deleted the file since the listing read its folder. Back in the index, it would later count as vanished. */
+  /**
+   * This node may have deleted the file since the listing read its folder. Back in the index, it would later count as
+   * vanished.
+   */
   private noteFileIfPresent(key: Key): Promise<boolean> {
     return this.change(key, async () => {
       const isAbsent = await this.disk.stat(key).then(

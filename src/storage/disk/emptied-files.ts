@@ -5,11 +5,12 @@ const SAMPLE_COUNT = 16;
 const EMPTY_KEY = keyOfBytes(new Uint8Array(0));
 
 /**
- * Yields the keys of blob files that have lost all their bytes, as a bad restore or a repair of the file system leaves them.
+ * Yields the keys of blob files that have lost all their bytes, as a bad restore or a repair of the file system leaves
+ * them.
  *
- * A listing shows no sizes, and among many small blobs a random sample seldom meets a file. A `stat` of every file would take
- * far longer than the listing, so the search goes beyond the first few only if one of those is empty. Keys are hashes, which
- * makes the first ones as good a sample as any.
+ * A listing shows no sizes, and among many small blobs a random sample seldom meets a file. A `stat` of every file
+ * would take far longer than the listing, so the search goes beyond the first few only if one of those is empty. Keys
+ * are hashes, which makes the first ones as good a sample as any.
  */
 export async function* emptiedFiles(
   keys: AsyncIterable<Key>,

@@ -5,7 +5,9 @@ import { ballastBytesOf, type VolumeSpace } from "../../core/space-policy.ts";
 import type { Layout } from "../fs/layout.ts";
 import type { Ballast } from "./ballast.ts";
 
-/** A volume is full until this much fits beside a complete ballast. Uploads would otherwise take the ballast's space. */
+/**
+ * A volume is full until this much fits beside a complete ballast. Uploads would otherwise take the ballast's space.
+ */
 const SPARE_BYTES = 2 * MIB;
 
 /** Test writes wear the disk, so the pause between them is a share of the time for which nothing has changed. */
@@ -22,7 +24,8 @@ export interface HiddenLimitOptions {
 
 /**
  * A limit that `statfs` does not show, such as a quota. After a write has failed for lack of space, test writes measure
- * the free space until there is room again. The failure alone is no proof, because one upload may just have been too large.
+ * the free space until there is room again. The failure alone is no proof, because one upload may just have been too
+ * large.
  */
 export class HiddenLimit {
   private readonly options: HiddenLimitOptions;
@@ -46,7 +49,9 @@ export class HiddenLimit {
     this.changedMs = this.options.clock.nowMs();
   }
 
-  /** Returns the free bytes, of which `forecast` has the figure of `statfs`. Both include the ballast. Never rejects. */
+  /**
+   * Returns the free bytes, of which `forecast` has the figure of `statfs`. Both include the ballast. Never rejects.
+   */
   async freeBytes(forecast: VolumeSpace): Promise<number> {
     if (this.isTestDue()) {
       this.testing ??= this.test(forecast).finally(() => {

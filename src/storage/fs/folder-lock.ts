@@ -14,8 +14,8 @@ export type TakeLock = (file: string, root: string) => HeldLock;
 
 /**
  * An endless SQLite transaction, which the kernel ends with the process: Node.js has no flock.
- * A process id in a file may belong to another process or container after a crash. Another part of this process can't take
- * the lock either, and must not open the file: closing any descriptor of it releases the lock.
+ * A process id in a file may belong to another process or container after a crash. Another part of this process can't
+ * take the lock either, and must not open the file: closing any descriptor of it releases the lock.
  */
 export const lockFolder: TakeLock = (file, root) => {
   let database: DatabaseSync | undefined;

@@ -31,8 +31,8 @@ interface Chunk {
 }
 
 /**
- * The first read is one block, which is all that a response needs to begin. After it, each large read runs while the caller
- * uses the previous one.
+ * The first read is one block, which is all that a response needs to begin. After it, each large read runs while the
+ * caller uses the previous one.
  */
 export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint8Array> {
   const { start, end } = options;

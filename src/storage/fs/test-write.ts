@@ -1,6 +1,6 @@
 /**
- * Finds out how much room a disk has by writing to it. `statfs` knows nothing of most quotas, and on Btrfs it lags behind.
- * These writes need no sync, because a local file system reserves the space when it accepts them.
+ * Finds out how much room a disk has by writing to it. `statfs` knows nothing of most quotas, and on Btrfs it lags
+ * behind. These writes need no sync, because a local file system reserves the space when it accepts them.
  */
 
 import { createHash } from "node:crypto";

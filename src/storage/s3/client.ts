@@ -44,7 +44,9 @@ export interface S3ConnectionOptions {
   /** A request fails once this many of its attempts have timed out, even if it has attempts left. */
   readonly timeoutsMax?: number;
   readonly connectMs?: number;
-  /** Whether each chunk of a response restarts the timeout, such as the spaces that S3 sends during a long completion. */
+  /**
+   * Whether each chunk of a response restarts the timeout, such as the spaces that S3 sends during a long completion.
+   */
   readonly allowsSlowResponses?: boolean;
   /** Replaces the fixed region of `place`. */
   readonly regionLookup?: Pick<S3ClientConfig, "region" | "followRegionRedirects">;
@@ -71,7 +73,10 @@ const CONNECT_MS = 3_000;
 
 class NoResponse extends Error {}
 
-/** The transport of the S3 backend and of backups. Each request has a timeout, a limited number of retries, and is counted. */
+/**
+ * The transport of the S3 backend and of backups. Each request has a timeout, a limited number of retries, and is
+ * counted.
+ */
 export class S3Connection {
   /** The SDK's client is exposed only for its configuration. Requests must go through `send`. */
   readonly client: S3Client;
@@ -168,7 +173,10 @@ export class S3Connection {
   }
 }
 
-/** Every upload carries Content-MD5: a bucket with default retention requires a checksum, and many servers know no other. */
+/**
+ * Every upload carries Content-MD5: a bucket with default retention requires a checksum, and many servers know no
+ * other.
+ */
 export function contentMd5Of(body: Uint8Array): string {
   return hash("md5", body, "base64");
 }

@@ -8,7 +8,9 @@ const FORMS = ["quoted", "bare", "none"] as const;
 
 export type ConditionForm = (typeof FORMS)[number];
 
-/** The server refused a conditional request, although a read afterwards found the object as the condition describes it. */
+/**
+ * The server refused a conditional request, although a read afterwards found the object as the condition describes it.
+ */
 export class ConditionRefused extends Error {
   constructor(cause: unknown) {
     super("the server refused a condition that holds", { cause });
@@ -27,8 +29,8 @@ export function ifMatchOf(form: ConditionForm, etag: string): string | undefined
 }
 
 /**
- * Finds out which form of condition a server takes for one kind of request. A condition only narrows a race: some servers
- * ignore it without a word, so the caller must read the object before it changes it.
+ * Finds out which form of condition a server takes for one kind of request. A condition only narrows a race: some
+ * servers ignore it without a word, so the caller must read the object before it changes it.
  */
 export class Conditions {
   private readonly onUnsupported: () => void;
@@ -39,8 +41,8 @@ export class Conditions {
   }
 
   /**
-   * Repeats the request in the next form for as long as it rejects with ConditionRefused. A weaker form is kept only if it
-   * has worked, so an error with another cause leaves later requests their condition.
+   * Repeats the request in the next form for as long as it rejects with ConditionRefused. A weaker form is kept only if
+   * it has worked, so an error with another cause leaves later requests their condition.
    */
   async run<T>(request: (form: ConditionForm) => Promise<T>): Promise<T> {
     let refusal: unknown;

@@ -169,7 +169,10 @@ export class S3Objects {
       .catch(() => undefined);
   }
 
-  /** Returns one page of the objects below a prefix with names after `after`, in order. `token` is that of the page before. */
+  /**
+   * Returns one page of the objects below a prefix with names after `after`, in order. `token` is that of the page
+   * before.
+   */
   async list(
     prefix: string,
     after: string | undefined,
@@ -189,9 +192,9 @@ export class S3Objects {
   }
 
   /**
-   * Each page starts after the last name received, so no continuation token can expire while the caller is busy. But S3 may
-   * end a page before it has found any object, as in a long run of delete markers. Starting after the same name would then
-   * return the same empty page forever, so its token is followed, and at once.
+   * Each page starts after the last name received, so no continuation token can expire while the caller is busy. But S3
+   * may end a page before it has found any object, as in a long run of delete markers. Starting after the same name
+   * would then return the same empty page forever, so its token is followed, and at once.
    */
   async *listAll(prefix: string, after?: string): AsyncGenerator<ListedObject> {
     let last = after;

@@ -59,11 +59,12 @@ const FORMER_NONCES_MAX_COUNT = 100;
  * Ensures that one process uses a prefix: an object names the owner, which renews it regularly (docs/decisions/062).
  *
  * Servers differ in what they do with a conditional write. They obey it, ignore it, or refuse it although the condition
- * holds. So the lease does not rest on the response to a write, but on reads. The read before a write shows that the lease is
- * free or still ours, and the write counts only once a later read has returned that very write. A condition, where it works,
- * also closes the gap between a read and the write that follows it. Where it doesn't, two processes may both pass that gap,
- * and the one whose record was overwritten stops when it reads the other's. `renewOnce` and `assertStillOurs` each explain
- * one exception: a routine renewal that is trusted for a while, and the late write of a dead predecessor.
+ * holds. So the lease does not rest on the response to a write, but on reads. The read before a write shows that the
+ * lease is free or still ours, and the write counts only once a later read has returned that very write. A condition,
+ * where it works, also closes the gap between a read and the write that follows it. Where it doesn't, two processes may
+ * both pass that gap, and the one whose record was overwritten stops when it reads the other's. `renewOnce` and
+ * `assertStillOurs` each explain one exception: a routine renewal that is trusted for a while, and the late write of a
+ * dead predecessor.
  */
 export class S3Owner {
   private readonly options: S3OwnerOptions;
@@ -196,7 +197,8 @@ export class S3Owner {
     const { uuid, nonce } = found.record;
     if (uuid !== this.options.uuid || nonce === null || !this.ownNonces.includes(nonce)) throw this.lost(found);
     if (nonce === this.nonce) return;
-    // A dead process leaves one write at most. If another one comes, it is alive, and this state folder is a copy of its own.
+    // A dead process leaves one write at most. If another one comes, it is alive, and this state folder is a copy of
+    // its own.
     const { generation } = found.stat;
     if ((this.lateWrites.get(nonce) ?? generation) !== generation) throw this.lost(found);
     this.lateWrites.set(nonce, generation);
@@ -215,7 +217,9 @@ export class S3Owner {
     return found;
   }
 
-  /** Rejects unless S3 returns the pending write. `blameOther` throws if the record that it returns has another owner. */
+  /**
+   * Rejects unless S3 returns the pending write. `blameOther` throws if the record that it returns has another owner.
+   */
   private async readBack(blameOther: (found: Found | null) => void): Promise<void> {
     const found = await this.read();
     if (!this.pending) return;
@@ -228,8 +232,8 @@ export class S3Owner {
   }
 
   /**
-   * Sends the record, on the condition that `before` is still there. Returns whether the server has acknowledged it, but only a
-   * read shows whether it was stored.
+   * Sends the record, on the condition that `before` is still there. Returns whether the server has acknowledged it,
+   * but only a read shows whether it was stored.
    */
   private async write(record: OwnerRecord, before: Found | null): Promise<boolean> {
     const { objects, layout, clock, random } = this.options;
@@ -278,8 +282,9 @@ export class S3Owner {
 
   /**
    * A routine renewal leaves it to the read of the next one to confirm its write, which saves a third of an idle node's
-   * requests. Until then it trusts the acknowledgement, or uploads would wait for that read. It does so only if the lease is
-   * fresh and the write before was stored, so a server that begins to drop writes costs one interval of the safety margin.
+   * requests. Until then it trusts the acknowledgement, or uploads would wait for that read. It does so only if the
+   * lease is fresh and the write before was stored, so a server that begins to drop writes costs one interval of the
+   * safety margin.
    */
   private async renewOnce(isRoutine: boolean): Promise<void> {
     if (!this.record || this.ended) throw this.lost();

@@ -44,7 +44,9 @@ export class S3Quarantine {
     }
   }
 
-  /** Each request costs money, so it is listed at most once a minute, and never if it has been empty since the start. */
+  /**
+   * Each request costs money, so it is listed at most once a minute, and never if it has been empty since the start.
+   */
   async count(): Promise<number> {
     const { objects, layout, clock } = this.options;
     if (this.names.size === 0) return 0;

@@ -3,8 +3,9 @@ import type { S3Client } from "@aws-sdk/client-s3";
 import { bodyPieces, isOnePiece } from "../../core/body-pieces.ts";
 
 /**
- * Makes a client write large bodies piece by piece, so that its timeouts see their progress. This happens below the SDK's
- * signing and retries, which need the whole body. `onProgress` gets the abort signal of the request that has advanced.
+ * Makes a client write large bodies piece by piece, so that its timeouts see their progress. This happens below the
+ * SDK's signing and retries, which need the whole body. `onProgress` gets the abort signal of the request that has
+ * advanced.
  */
 export function sendInPieces(client: S3Client, onProgress?: (signal: object) => void): void {
   const handler = client.config.requestHandler;

@@ -28,7 +28,9 @@ export interface StreamedUpload {
   readonly prepare?: (command: S3Command) => Partial<SendOptions>;
 }
 
-/** Stores a stream as one object, with a multipart upload if it is longer than a part. A failed part ends the reading. */
+/**
+ * Stores a stream as one object, with a multipart upload if it is longer than a part. A failed part ends the reading.
+ */
 export async function uploadStream(connection: S3Connection, upload: StreamedUpload): Promise<void> {
   const failure = new AbortController();
   const send = async (command: S3Command) => {
@@ -72,7 +74,9 @@ async function* abortable(chunks: AsyncIterable<Uint8Array>, signal: AbortSignal
   }
 }
 
-/** Reads the body of a response, and throws if the server is silent for `idleMs`. The reader's own pauses don't count. */
+/**
+ * Reads the body of a response, and throws if the server is silent for `idleMs`. The reader's own pauses don't count.
+ */
 export async function* downloadStream(body: Readable, clock: Clock, idleMs: number): AsyncGenerator<Buffer> {
   const iterator = body[Symbol.asyncIterator]();
   try {

@@ -23,7 +23,9 @@ const MOVED_TOGETHER = { maxBytes: 4 * MIB, maxCount: 64 };
 /** A segment is compacted if less of it is used. */
 const USED_MIN_SHARE = 0.5;
 
-/** On a volume without room for garbage, this share of deleted data suffices. Each freed byte costs up to 7 copied ones. */
+/**
+ * On a volume without room for garbage, this share of deleted data suffices. Each freed byte costs up to 7 copied ones.
+ */
 const DELETED_MIN_SHARE = 1 / 8;
 
 export interface CompactionOptions {
@@ -59,7 +61,9 @@ export class Compaction {
   private readonly postponed = new Map<number, { readonly neededBytes: number; readonly roomBytes: number }>();
   /** The ids of the segments that must be compacted, however full they are. */
   private readonly unerased = new Set<number>();
-  /** The segments whose compaction has failed. They are read before anything is copied, or each retry would add copies. */
+  /**
+   * The segments whose compaction has failed. They are read before anything is copied, or each retry would add copies.
+   */
   private readonly interrupted = new Set<number>();
   private readonly steps = new KeyedMutex();
 
@@ -272,7 +276,9 @@ export class Compaction {
     return segment.neededBytes(this.options.segments.set.exists);
   }
 
-  /** Whether the segment of the deleted record still exists once `segment` ends at `endBytes`, which is 0 for a drop. */
+  /**
+   * Whether the segment of the deleted record still exists once `segment` ends at `endBytes`, which is 0 for a drop.
+   */
   private isNeeded({ target }: RecordOf, segment: SegmentFile, endBytes: number): boolean {
     return target.segment === segment.id ? endBytes > 0 : this.options.segments.set.exists(target.segment);
   }

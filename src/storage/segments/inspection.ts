@@ -16,14 +16,17 @@ export interface InspectionOptions {
 /**
  * Finds the segments that have changed under the running node, because the index still lists all of their records.
  *
- * A segment is suspect if it is missing or too short, or if a read has found a sign of damage in it. The inspection only names the
- * suspects. Their records are then read like any others, which quarantines the lost ones, and writes those again that the next
- * start would not find.
+ * A segment is suspect if it is missing or too short, or if a read has found a sign of damage in it. The inspection
+ * only names the suspects. Their records are then read like any others, which quarantines the lost ones, and writes
+ * those again that the next start would not find.
  */
 export class Inspection {
   private readonly options: InspectionOptions;
   private readonly suspects = new Set<SegmentFile>();
-  /** The size of each segment when its records were last read for an inspection. Damage that stays is not read over and over. */
+  /**
+   * The size of each segment when its records were last read for an inspection. Damage that stays is not read over and
+   * over.
+   */
   private readonly examined = new WeakMap<SegmentFile, number | null>();
 
   constructor(options: InspectionOptions) {
@@ -44,8 +47,8 @@ export class Inspection {
   }
 
   /**
-   * Looks at every segment, and lets `readRecords` read the records of the suspects, if there are any. Rejects if the index may
-   * still list records that the disk lacks.
+   * Looks at every segment, and lets `readRecords` read the records of the suspects, if there are any. Rejects if the
+   * index may still list records that the disk lacks.
    */
   async run(readRecords: (ids: ReadonlySet<number>) => Promise<void>): Promise<void> {
     const { set } = this.options;
@@ -73,7 +76,10 @@ export class Inspection {
     }
   }
 
-  /** Appending to a truncated segment would hide a loss behind a hole. But a full disk must not keep its records from being read. */
+  /**
+   * Appending to a truncated segment would hide a loss behind a hole. But a full disk must not keep its records from
+   * being read.
+   */
   private async abandon(last: SegmentFile): Promise<void> {
     try {
       await this.options.abandonLast();

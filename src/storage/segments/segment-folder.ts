@@ -78,7 +78,9 @@ export class SegmentFolder {
     return { segment: new SegmentFile({ id, path, salt, endBytes: SEGMENT_HEADER_BYTES }), handle };
   }
 
-  /** Returns the size of the file. Null if the segment was deleted or its folder replaced: new records would be lost. */
+  /**
+   * Returns the size of the file. Null if the segment was deleted or its folder replaced: new records would be lost.
+   */
   async sizeInPlace({ segment, handle }: ActiveSegment): Promise<number | null> {
     try {
       const [open, named] = await Promise.all([
@@ -109,7 +111,9 @@ export class SegmentFolder {
     }
   }
 
-  /** Reads a segment's header and size. `salt` is null if the header is damaged. Rejects with BAD_ROOT if it is later. */
+  /**
+   * Reads a segment's header and size. `salt` is null if the header is damaged. Rejects with BAD_ROOT if it is later.
+   */
   async look(handle: FileHandle, path: string): Promise<{ salt: SegmentSalt | null; sizeBytes: number }> {
     const header = await readFully(handle, Buffer.alloc(SEGMENT_HEADER_BYTES), 0);
     const salt = decodeSegmentHeader(header);

@@ -58,8 +58,8 @@ export class Segments {
   readonly inspection: Inspection;
   readonly hasLost: boolean;
   /**
-   * A segment was unreadable at startup. Until a later start reads it, no checkpoint is written and no segment is deleted,
-   * because the others may record the deletion of blobs in the unreadable one.
+   * A segment was unreadable at startup. Until a later start reads it, no checkpoint is written and no segment is
+   * deleted, because the others may record the deletion of blobs in the unreadable one.
    */
   readonly hasUnread: boolean;
   private readonly options: Required<SegmentsOptions>;
@@ -207,7 +207,10 @@ export class Segments {
     await this.readers.use(path, (handle) => scanSegment(handle, { salt, sizeBytes: endBytes, onRecord, beforeRead }));
   }
 
-  /** Reads a record without verifying it. A truncated or missing file gives fewer bytes. `isIntact`: recovery would find the record. */
+  /**
+   * Reads a record without verifying it. A truncated or missing file gives fewer bytes. `isIntact`: recovery would find
+   * the record.
+   */
   async read(key: Key, place: RecordLocation, read = readBytes): Promise<{ bytes: Buffer; isIntact: boolean }> {
     const { segment, offset, sizeBytes } = place;
     const file = this.set.get(segment);
@@ -230,7 +233,9 @@ export class Segments {
     return { bytes: record.subarray(RECORD_HEADER_BYTES), isIntact };
   }
 
-  /** False if the file was deleted or replaced, or the record awaits `finishRecovery`: the next start may not find it. */
+  /**
+   * False if the file was deleted or replaced, or the record awaits `finishRecovery`: the next start may not find it.
+   */
   async isInPlace({ segment: id, offset }: RecordLocation): Promise<boolean> {
     if (this.postponed.some((write) => write.segment === id && write.offset <= offset)) return false;
     const segment = this.set.get(id);
@@ -281,8 +286,8 @@ export class Segments {
   }
 
   /**
-   * Like `drop`, for the missing segments that hold no blob any more. The checkpoint comes first, because their deletion records
-   * are lost, and a start would find the deleted blobs again.
+   * Like `drop`, for the missing segments that hold no blob any more. The checkpoint comes first, because their
+   * deletion records are lost, and a start would find the deleted blobs again.
    */
   async dropMissing(): Promise<void> {
     const sealed = this.set.all().slice(0, -1);

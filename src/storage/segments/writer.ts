@@ -72,7 +72,9 @@ export class SegmentWriter {
   private active: ActiveSegment | undefined;
   private waiting: Waiting[] = [];
   private running: Promise<void> | undefined;
-  /** The segment was deleted or replaced. If that goes for the data folder, only a restart can read what is there now. */
+  /**
+   * The segment was deleted or replaced. If that goes for the data folder, only a restart can read what is there now.
+   */
   private misplaced: CaskError | undefined;
   /** The encoded batch. Reused, because only one is written at a time. */
   private memory = Buffer.alloc(0);
@@ -192,8 +194,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Appending to a truncated file would restore its size, and leave a hole where the lost records were. Neither an inspection nor
-   * the next start would then see the loss. So this check must end before the write begins, and such a file is left as it is.
+   * Appending to a truncated file would restore its size, and leave a hole where the lost records were. Neither an
+   * inspection nor the next start would then see the loss. So this check must end before the write begins, and such a
+   * file is left as it is.
    */
   private async checkBeforeAppending(active: ActiveSegment): Promise<void> {
     const sizeBytes = await this.sizeOrThrow(active).catch(async (error: unknown) => {

@@ -55,10 +55,12 @@ const BANS: readonly Ban[] = [
 
 const FORBIDDEN_NAMES = /(^|\/)((utils?|helpers?|common|misc|[a-z-]*manager)(\.ts|\/)|index\.ts)/;
 const MAX_FUNCTION_LINES = 70;
+/** The formatter's width. It does not wrap comments. */
+const MAX_LINE_CHARS = 120;
 
-/** Checks what the linter cannot check in src/: forbidden calls, names, and long functions. */
+/** Checks what the linter cannot check in src/: forbidden calls, names, long functions and long comment lines. */
 export function tidyViolations(files: readonly SourceFile[]): string[] {
-  return files.flatMap((file) => [...banned(file), ...badNames(file), ...longFunctions(file)]);
+  return files.flatMap((file) => [...banned(file), ...badNames(file), ...longFunctions(file), ...longComments(file)]);
 }
 
 function banned({ path, text }: SourceFile): string[] {
@@ -96,6 +98,14 @@ function longFunctions({ path, text }: SourceFile): string[] {
       problems.push(`${path}:${i + 1}: a function of ${end - i + 1} lines, at most ${MAX_FUNCTION_LINES}`);
   }
   return problems;
+}
+
+function longComments({ path, text }: SourceFile): string[] {
+  if (!path.startsWith("src/")) return [];
+  const isTooLong = (line: string) => line.length > MAX_LINE_CHARS && /^\s*(\/\/|\/?\*)(?!.*biome-ignore)/.test(line);
+  return text
+    .split("\n")
+    .flatMap((line, i) => (isTooLong(line) ? `${path}:${i + 1}: wrap the comment at column ${MAX_LINE_CHARS}` : []));
 }
 
 /** Keeps the line numbers. */

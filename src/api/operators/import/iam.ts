@@ -1,4 +1,6 @@
-/** Adds, changes and removes the policies and access keys of an import. Each step resolves with whether it was needed. */
+/**
+ * Adds, changes and removes the policies and access keys of an import. Each step resolves with whether it was needed.
+ */
 
 import type { StoredKey } from "../../../iam/iam-records.ts";
 import type { NewKey } from "../../../iam/key-validation.ts";
@@ -71,7 +73,10 @@ export async function setKey(context: Context, { source, name, key, isDryRun }: 
   });
 }
 
-/** Remembers which of the source's access keys cask has by itself, so that no import brings them back after their removal. */
+/**
+ * Remembers which of the source's access keys cask has by itself, so that no import brings them back after their
+ * removal.
+ */
 export async function noteKeys(
   { objects, storedKeys }: Context,
   { source, names }: RequestOf<"noteKeys">,

@@ -159,7 +159,9 @@ function tidy(db: SqliteFile, group: Group, limit: number): boolean {
   return keys.length > 0;
 }
 
-/** Drops a row that the sender has seen but no longer holds: it purged it while this node was away or had an older disk. */
+/**
+ * Drops a row that the sender has seen but no longer holds: it purged it while this node was away or had an older disk.
+ */
 function dropPurged(db: SqliteFile, id: string): void {
   const row = rowOf(db, id);
   if (!row) return; // its id is damaged

@@ -22,7 +22,9 @@ export const BACKLOG_SIZES = {
   partCount: CHANGES_PART_COUNT,
   /** A transaction of a backlog. */
   stepCount: 2_000,
-  /** A complete node applies this much in one transaction, so that a burst of writes elsewhere doesn't hide its rows. */
+  /**
+   * A complete node applies this much in one transaction, so that a burst of writes elsewhere doesn't hide its rows.
+   */
   atOnceCount: 20_000,
 };
 
@@ -45,16 +47,17 @@ interface Store {
 }
 
 /**
- * A *backlog* is an answer to a fetch that is too long for one transaction: what a node has missed while it was away, or a full copy.
+ * A *backlog* is an answer to a fetch that is too long for one transaction: what a node has missed while it was away,
+ * or a full copy.
  *
- * Half an answer is not a state that any node ever had. It may contain an overwritten version without the row that replaced it, and
- * so bring back a deleted object. A backlog therefore goes through two phases (decision 131):
+ * Half an answer is not a state that any node ever had. It may contain an overwritten version without the row that
+ * replaced it, and so bring back a deleted object. A backlog therefore goes through two phases (decision 131):
  *
- * 1. *Staging* stores the answer beside the rows, and changes none of them. The sender may fail at any point, and this node stays
- *    consistent, though behind. An interrupted download is resumed or discarded.
- * 2. *Applying* begins when the end of the answer is on disk, and merges the rows in steps. It needs no peer, so it can always be
- *    finished, also after a restart. Meanwhile the table hides its rows, and callers get "unknown". The version vector advances in
- *    the last transaction, so this node never claims changes that it has only in part.
+ * 1. *Staging* stores the answer beside the rows, and changes none of them. The sender may fail at any point, and this
+ *    node stays consistent, though behind. An interrupted download is resumed or discarded.
+ * 2. *Applying* begins when the end of the answer is on disk, and merges the rows in steps. It needs no peer, so it can
+ *    always be finished, also after a restart. Meanwhile the table hides its rows, and callers get "unknown". The
+ *    version vector advances in the last transaction, so this node never claims changes that it has only in part.
  *
  * A node has at most one backlog, because there is one place for staging.
  */
@@ -84,8 +87,8 @@ export class Backlog {
   }
 
   /**
-   * Returns how far a backlog has come that keeps this node from serving clients for a while, or null. With `isOverdue`,
-   * any running download counts as such.
+   * Returns how far a backlog has come that keeps this node from serving clients for a while, or null. With
+   * `isOverdue`, any running download counts as such.
    */
   progress(isOverdue = false): { readonly rowCount: number; readonly appliedShare: number | null } | null {
     if (!this.state) return null;
@@ -103,7 +106,9 @@ export class Backlog {
     return Math.ceil((1 - appliedShare) * (this.state?.neededBytes ?? 0));
   }
 
-  /** The space that a running download has taken. It is freed if the download fails, but the next one needs it again. */
+  /**
+   * The space that a running download has taken. It is freed if the download fails, but the next one needs it again.
+   */
   get downloadedBytes(): number {
     return this.isReceiving && !this.isHalfApplied ? (this.state?.packedBytes ?? 0) : 0;
   }
@@ -114,8 +119,8 @@ export class Backlog {
   }
 
   /**
-   * Takes the phase from the database, which is the only place where it survives a crash, and hides the rows accordingly. Must be
-   * called after each write of a backlog, and when the database was replaced.
+   * Takes the phase from the database, which is the only place where it survives a crash, and hides the rows
+   * accordingly. Must be called after each write of a backlog, and when the database was replaced.
    */
   reload(): void {
     const { table } = this.store;
@@ -134,8 +139,8 @@ export class Backlog {
       await this.reloadAfter(store.write("endBacklog", end, store.isComplete ? sizes.atOnceCount : sizes.stepCount));
       if (!this.isHalfApplied) this.onApplied(end);
     } catch (error) {
-      // What has arrived is kept if the sender can resume, unless it fills the disk. A half-applied backlog is never discarded:
-      // the database refuses that.
+      // What has arrived is kept if the sender can resume, unless it fills the disk. A half-applied backlog is never
+      // discarded: the database refuses that.
       if (!this.state?.bookmark || hasCode(error, "NO_SPACE")) await this.discard();
       throw error;
     } finally {

@@ -34,7 +34,9 @@ export function amended(
   return { ...newVersionOf(row), details: withAttributes(row, lock, db.nowMs) };
 }
 
-/** Rechecks a lifecycle deletion, because a client may have deleted the later versions since the rule chose this one. */
+/**
+ * Rechecks a lifecycle deletion, because a client may have deleted the later versions since the rule chose this one.
+ */
 function refusalByPosition(db: SqliteFile, row: VersionRow, change: VersionChange): string | null {
   if (change.kind !== "destroy" || change.onlyIf === undefined) return null;
   const { id, bucket, name } = row;

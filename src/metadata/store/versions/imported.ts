@@ -25,7 +25,9 @@ import { refusalByLock } from "./locks.ts";
 import type { Placement } from "./placing.ts";
 import { versioningOf } from "./versioning.ts";
 
-/** An import counts its changes of attributes from 1. Any clock shows more than this, so a client's change always wins. */
+/**
+ * An import counts its changes of attributes from 1. Any clock shows more than this, so a client's change always wins.
+ */
 const COUNTED_CHANGES_MAX = 2 ** 32;
 
 /** The versions of one object are compared in memory. */
@@ -54,8 +56,8 @@ export type Refusal = string | null;
 
 /**
  * Returns an object's imported versions, including those that were deleted in cask, and the delete markers of lifecycle
- * rules. Returns null if a client has written the object. `since`, here and below, is the version vector from before the
- * bucket's first import.
+ * rules. Returns null if a client has written the object. `since`, here and below, is the version vector from before
+ * the bucket's first import.
  */
 export function importedVersions(db: SqliteFile, { bucket, name }: ObjectLocation, since: Vector): Version[] | null {
   const limit = 2 * IMPORTED_VERSIONS_MAX_COUNT;

@@ -76,7 +76,10 @@ export function latestRow(db: SqliteFile, sets: readonly RowSet[], location: Obj
   return readBatch(db, sets, { ...location, below: TOP }, 1).rows[0];
 }
 
-/** Yields the other rows of a row's object on one side of it, the nearest first. Nothing may be written until it has ended. */
+/**
+ * Yields the other rows of a row's object on one side of it, the nearest first. Nothing may be written until it has
+ * ended.
+ */
 export function neighborsOf(
   db: SqliteFile,
   sets: readonly RowSet[],

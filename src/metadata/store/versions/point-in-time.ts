@@ -14,7 +14,9 @@ import { type KeySource, listKeys, type Parse } from "./walk.ts";
 
 const ALL = [CURRENT, OLD, ENDED];
 
-/** The only clock reading of a publication. It is NULL if there are several or none, or if a backup restored the row. */
+/**
+ * The only clock reading of a publication. It is NULL if there are several or none, or if a backup restored the row.
+ */
 const CERTAIN_MS = `iif(details ->> '$.timesMs[1]' IS NULL AND details ->> '$.restoredMs' IS NULL,
   ifnull(details ->> '$.timesMs[0]', ${PUBLISHED_MS}), NULL)`;
 

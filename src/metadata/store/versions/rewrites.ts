@@ -37,7 +37,9 @@ export function pendingRowOf(versionId: string, part: ObjectPart): NewVersion {
   return { id: idOf(NEW_CONTENTS, part), ...NEW_CONTENTS.at(versionId), expiresMs: null, sizeBytes: 0, details };
 }
 
-/** Gives a version the blobs of pending rows. Returns false if it has ended or changed since `read`, or one of them has. */
+/**
+ * Gives a version the blobs of pending rows. Returns false if it has ended or changed since `read`, or one of them has.
+ */
 export function rewrite(db: SqliteFile, id: string, read: readonly ObjectPart[], content: Content): boolean {
   const row = liveRowOf(db, id);
   if (!row || !isIntact(row) || JSON.stringify(decodeDetails(row.details).parts) !== JSON.stringify(read)) return false;
@@ -133,8 +135,8 @@ function retire(db: SqliteFile, version: VersionRow, details: string, replacedBy
  *
  * A node that returns after days learns of a rewrite whose row for the former content all others have purged. If that
  * content ended only now, it would escape the `cask purge` that followed the rewrite, and stay on disk for another keep
- * period. So it ends at the time of the rewrite. A recent one ends now instead: the time in `rewrite` is when the copying
- * began, and a backup that has begun since then must still hold the former blobs.
+ * period. So it ends at the time of the rewrite. A recent one ends now instead: the time in `rewrite` is when the
+ * copying began, and a backup that has begun since then must still hold the former blobs.
  */
 function endOfContent(db: SqliteFile, replacedBy: string): number {
   const rewriteMs = timeOfId(replacedBy);

@@ -43,8 +43,8 @@ export type ListedVersion = Version & { readonly isLatest: boolean };
 export function listVersions(db: SqliteFile, bucket: string, options: VersionsOptions): ListStep<ListedVersion> {
   const { below, withEnded = false, isExpired } = options;
   const sets = withEnded ? [CURRENT, OLD, ENDED] : [CURRENT, OLD];
-  // The sources only decide which keys are examined. A key that has nothing but a deletion of an unversioned object has no
-  // entry, so CURRENT_OBJECTS skips it without a visit.
+  // The sources only decide which keys are examined. A key that has nothing but a deletion of an unversioned object has
+  // no entry, so CURRENT_OBJECTS skips it without a visit.
   const sources = withEnded ? sets : [CURRENT_OBJECTS, OLD];
   return listKeys<ListedVersion>(db, bucket, sources, options, function* (name, parse) {
     const location = { bucket, name };
@@ -57,8 +57,8 @@ export function listVersions(db: SqliteFile, bucket: string, options: VersionsOp
       }
       const version = parse(row);
       if (version.state === "live") latest ??= version.id;
-      // Two kinds of row are still in the state LIVE, but over for clients: the marker of a deletion without versioning, which only
-      // waits for all members to have it, and an expired object that no worker has ended yet.
+      // Two kinds of row are still in the state LIVE, but over for clients: the marker of a deletion without
+      // versioning, which only waits for all members to have it, and an expired object that no worker has ended yet.
       const isOver = row.state === LIVE && (isDeleteMarker(version) || isExpired?.(version));
       if (withEnded || !isOver) yield { ...version, isLatest: version.id === latest };
     }

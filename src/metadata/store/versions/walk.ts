@@ -2,10 +2,12 @@
  * Iterates over object keys, for version listings and point-in-time listings. A step has one of three results:
  *
  * - *Complete*: the page is full, or there is no further key.
- * - *Paused*: the step has had its share of the thread, because it has examined STEP_COUNT keys, has parsed STEP_CHARS, or
- *   `mustPause` says so. The caller lets other requests run, and then goes on with the same page, from `next` or by `resume`.
- * - *Short*: the whole request has spent its `budget` on keys that had nothing to list. The client gets the page as it is,
- *   with `isShort`, and must ask for more. That names the last examined key, so it happens only where the client may see that key.
+ * - *Paused*: the step has had its share of the thread, because it has examined STEP_COUNT keys, has parsed STEP_CHARS,
+ *   or `mustPause` says so. The caller lets other requests run, and then goes on with the same page, from `next` or by
+ *   `resume`.
+ * - *Short*: the whole request has spent its `budget` on keys that had nothing to list. The client gets the page as it
+ *   is, with `isShort`, and must ask for more. That names the last examined key, so it happens only where the client
+ *   may see that key.
  */
 
 import { isBelow } from "../../../core/grants.ts";

@@ -57,8 +57,8 @@ function weightOf({ details }: ObjectVersion): number {
 }
 
 /**
- * The cache keeps a copy of each object that the codec has built. If those objects themselves lived long, V8 would allocate
- * all of their kind in its old generation, including the short-lived ones of listings.
+ * The cache keeps a copy of each object that the codec has built. If those objects themselves lived long, V8 would
+ * allocate all of their kind in its old generation, including the short-lived ones of listings.
  */
 function copyOf(version: ObjectVersion): ObjectVersion {
   const { publication } = version;

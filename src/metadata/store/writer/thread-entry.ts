@@ -23,14 +23,18 @@ const SQLITE_FULL = 13;
 /** The index of the write-ahead log could not grow. */
 const SQLITE_IOERR_SHMSIZE = 4_874;
 
-/** SQLite recognizes only ENOSPC, and only in a write. At a quota it reports these codes, as it does for a failing disk. */
+/**
+ * SQLite recognizes only ENOSPC, and only in a write. At a quota it reports these codes, as it does for a failing disk.
+ */
 const SQLITE_CANTOPEN = 14;
 const SQLITE_IOERR_WRITE = 778;
 const SQLITE_IOERR_TRUNCATE = 1_546;
 const SQLITE_IOERR_SHMOPEN = 4_618;
 const AMBIGUOUS_CODES = [SQLITE_CANTOPEN, SQLITE_IOERR_WRITE, SQLITE_IOERR_TRUNCATE, SQLITE_IOERR_SHMOPEN];
 
-/** The test write that tells the two apart is this large, because uploads that failed at the same time free their space. */
+/**
+ * The test write that tells the two apart is this large, because uploads that failed at the same time free their space.
+ */
 const TEST_BYTES = 16 * MIB;
 
 /** Statement journals on disk would double the time of a large transaction. */

@@ -12,10 +12,15 @@ import { type IdleWriter, WriterThread } from "./thread.ts";
 
 const SQLITE_IOERR_SHMMAP = 5_386;
 
-/** On Btrfs, the index is shared only with this much room, because uploads and other programs write during a transaction. */
+/**
+ * On Btrfs, the index is shared only with this much room, because uploads and other programs write during a
+ * transaction.
+ */
 const MARGIN_BYTES = 16 * MIB;
 
-/** Under a quota, only a test write shows the margin. That takes milliseconds, so its result is trusted for this time. */
+/**
+ * Under a quota, only a test write shows the margin. That takes milliseconds, so its result is trusted for this time.
+ */
 const MARGIN_TRUSTED_MS = 100;
 
 /** The size of all other test writes before a transaction. */
@@ -43,18 +48,19 @@ export interface WalIndexOptions {
 /**
  * Decides where SQLite keeps the index of its write-ahead log.
  *
- * The index is normally *shared*: it is the memory-mapped `-shm` file, through which `sqlite3` can read the database of a
- * running node. But some FUSE file systems can't map files, and a full disk may have no room for the file. Worse, Btrfs needs
- * a new block whenever a mapped page changes after it was written back. If it has none, no call can return the error, so the
- * kernel kills the process with SIGBUS. On Btrfs, each transaction therefore follows a check for room.
+ * The index is normally *shared*: it is the memory-mapped `-shm` file, through which `sqlite3` can read the database of
+ * a running node. But some FUSE file systems can't map files, and a full disk may have no room for the file. Worse,
+ * Btrfs needs a new block whenever a mapped page changes after it was written back. If it has none, no call can return
+ * the error, so the kernel kills the process with SIGBUS. On Btrfs, each transaction therefore follows a check for
+ * room.
  *
- * In these cases the index is *private*: it is on the heap, and a file lock keeps other processes out. One connection with
- * the VFS `unix-excl` arranges both, provided that no other one is open. SQLite keeps the index and the lock for each file
- * and process, so all later connections of all threads use them too, until the last one has closed.
+ * In these cases the index is *private*: it is on the heap, and a file lock keeps other processes out. One connection
+ * with the VFS `unix-excl` arranges both, provided that no other one is open. SQLite keeps the index and the lock for
+ * each file and process, so all later connections of all threads use them too, until the last one has closed.
  *
- * Nothing but SQLite may open the database file in this process, because closing any descriptor of a file drops all POSIX
- * locks on it. An outside `sqlite3` would then take itself for the only user, and delete the live log when it exits. SQLite
- * itself keeps the descriptors of closed connections open for that reason.
+ * Nothing but SQLite may open the database file in this process, because closing any descriptor of a file drops all
+ * POSIX locks on it. An outside `sqlite3` would then take itself for the only user, and delete the live log when it
+ * exits. SQLite itself keeps the descriptors of closed connections open for that reason.
  */
 export class WalIndex {
   private readonly options: WalIndexOptions;
@@ -101,7 +107,9 @@ export class WalIndex {
     return this.wantsToShare;
   }
 
-  /** Call it while a reader is still open. The last connection would delete the log, which a start on a full disk needs. */
+  /**
+   * Call it while a reader is still open. The last connection would delete the log, which a start on a full disk needs.
+   */
   close(): void {
     this.lockHolder?.close();
     this.lockHolder = undefined;

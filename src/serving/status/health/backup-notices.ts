@@ -48,7 +48,9 @@ function aboutScheduled(backup: ScheduledBackup): Notice[] {
   return notices;
 }
 
-/** Covers backups without `--every`, and those of a CLI that names no target. It repeats no warning of a scheduled one. */
+/**
+ * Covers backups without `--every`, and those of a CLI that names no target. It repeats no warning of a scheduled one.
+ */
 function aboutLast(last: LastBackup, scheduled: readonly ScheduledBackup[]): Notice[] {
   const subject = "The last backup";
   const isLate = last.overdue && !scheduled.some(({ overdue }) => overdue);

@@ -23,8 +23,8 @@ export function recoveryOfAll({ nodes, survey }: HealthFacts): string[] {
 }
 
 /**
- * Returns why the drives of these drained nodes must not be wiped yet. Other nodes have vouched for their blobs, but that may be
- * long ago. Unlike `recoveryOfAll`, this waits for nothing that does not concern those blobs.
+ * Returns why the drives of these drained nodes must not be wiped yet. Other nodes have vouched for their blobs, but
+ * that may be long ago. Unlike `recoveryOfAll`, this waits for nothing that does not concern those blobs.
  */
 export function reasonsToKeep(drained: readonly string[], { nodes, survey, status }: HealthFacts): string[] {
   return nodes.flatMap((node) => {
