@@ -329,7 +329,7 @@ export const SETTINGS = {
   CASK_MINIO_COMPAT: v.flagOrHint({
     default: "auto",
     example: "true",
-    desc: "`true` drops leading slashes and upload ACLs like MinIO; `auto` does so once data has come from MinIO; `hint` also logs when it might help",
+    desc: "`true` drops leading slashes and upload ACLs like MinIO. `auto`, `hint`: only with data from MinIO",
   }),
   CASK_TAKEOVER_PARTIAL: v.flag({
     default: "false",
