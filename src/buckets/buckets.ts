@@ -434,8 +434,10 @@ export class Buckets {
     const all = { ...inEffect, ...("policy" in changes && { publicLists: undefined }), ...changes };
     const outdated = hasMirrors(common) ? [] : MIRRORED.filter((kind) => this.has(kind, bucket));
     for (const kind of outdated) await records.deleteObserved(kind, bucket);
-    // A deletion supersedes a write that yields, and does not concern the quota or the keep period.
-    const canOutliveDeletion = (!yields || takesOver) && OF_EXISTING.some(isChanged) && this.hasSettings(bucket);
+    // A deletion supersedes a write that yields, and does not concern the quota or the keep period. `storeWith` creates
+    // a bucket.
+    const concernsBucket = OF_EXISTING.some(isChanged) || "eventRules" in changes;
+    const canOutliveDeletion = concernsBucket && (!yields || takesOver) && !how.storeWith;
     // In one transaction, so that a grant never applies without the restriction that comes with it.
     await storeWith((batch) => {
       for (const kind of [...SEPARATE, COMMON, ...MIRRORED].filter(isChanged)) {

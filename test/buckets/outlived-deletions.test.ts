@@ -3,6 +3,7 @@ import type { BucketSettings } from "../../src/buckets/settings.ts";
 import { POLICY } from "../../src/buckets/settings-records.ts";
 import { settingsOfPolicy } from "../../src/iam/policy/bucket-policy.ts";
 import { etagOf } from "../../src/metadata/object-version.ts";
+import { idAt } from "../../src/metadata/store/order.ts";
 import { restoreVersion } from "../../src/objects/restore.ts";
 import { allow, deny, forEverybody } from "../support/access/policies.ts";
 import { streamOf, stub } from "../support/fakes/stub.ts";
@@ -29,6 +30,11 @@ const policyOf = (...statements: object[]) => settingsOfPolicy(forEverybody(...s
 const settingsAt = (node: ObjectNode) => node.objects.buckets.settings("docs");
 const effectsAt = (node: ObjectNode) =>
   JSON.parse(settingsAt(node).policy ?? '{"Statement":[]}').Statement.map(({ Effect }: { Effect: string }) => Effect);
+
+function idsFrom(firstMs: number): () => string {
+  let ms = firstMs;
+  return () => idAt(ms++).padEnd(32, "0");
+}
 
 /** A restricted bucket on three nodes. */
 async function openBucket(more: Partial<BucketSettings> = {}) {
@@ -197,6 +203,30 @@ test("a new bucket of the name gets no restrictions by a change of its settings"
   await reunite();
   expect(effectsAt(b)).toEqual(["Allow"]);
   expect(settingsAt(b).objectLock).toBeUndefined();
+});
+
+test("a setting is refused if the deletion has reached the database, but not yet the cached settings", async () => {
+  const { a, b, reunite, finish } = await openBucket();
+  const follows = b.objects.buckets.deleted.followed("docs");
+  await finish(a.objects.bucketRequests.remove("docs"));
+  await reunite();
+  jest.spyOn(b.objects.buckets.deleted, "followed").mockReturnValue(follows);
+  await expect(finish(b.objects.buckets.set("docs", { acl: "public-read" }))).rejects.toThrow("is deleting the bucket");
+  await reunite();
+  expect(a.objects.buckets.exists("docs")).toBe(false);
+});
+
+test("a setting that has lost to the deletion leaves a new bucket alone, although its id is far ahead", async () => {
+  const { a, b, clock, reunite, finish, partition } = await openBucket();
+  await partition();
+  jest.spyOn(b.metastore, "newId").mockImplementation(idsFrom(clock.wallMs() + 3_600_000));
+  await finish(b.objects.buckets.set("docs", { isEncrypted: true }));
+  await clock.advance(1_000);
+  await finish(a.objects.bucketRequests.remove("docs"));
+  await finish(a.objects.bucketRequests.create("docs", {}));
+  await reunite();
+  expect(settingsAt(a).objectLock).toBeUndefined();
+  expect(effectsAt(b)).toEqual([]);
 });
 
 describe("before a late deletion arrives", () => {

@@ -25,8 +25,8 @@ import { text } from "../../core/json.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { collection, json, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { detailsOf, encodeOrder } from "./codec.ts";
-import { ID_TIME_CHARS, timeOfId } from "./order.ts";
+import { detailsOf, encodeOrder, publishedIn } from "./codec.ts";
+import { compareOrders, ID_TIME_CHARS, timeOfId } from "./order.ts";
 import { decodeRecord, encodeRecord, readRecord, recordEntries } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { LIVE, type NewVersion, NONCURRENT } from "./stored-row.ts";
@@ -104,7 +104,7 @@ function markFor(db: SqliteFile, bucket: string, name?: string): NewVersion | un
   const last = deletionsOf(db, bucket).at(-1);
   if (!last) return undefined;
   const ofObjects = earliestFollowed(db, bucket, name, timeOfId(last.id));
-  const ofSettings = name === undefined ? followedBySettings(db, bucket, last.id) : undefined;
+  const ofSettings = name === undefined ? followedBySettings(db, bucket) : undefined;
   const [follows] = [ofObjects, ofSettings].filter((each) => each !== undefined).sort();
   if (follows === undefined || follows >= last.id) return undefined;
   const key = markKeyOf(bucket, last.id);
@@ -114,11 +114,16 @@ function markFor(db: SqliteFile, bucket: string, name?: string): NewVersion | un
   return encodeRecord(id, MARKS.prefix + key, { follows }, { order: encodeOrder({ baseMs: 0, baseId: id, step: 0 }) });
 }
 
-/** Returns the `follows` of the last change of a bucket's settings, unless the deletion has superseded that change. */
-function followedBySettings(db: SqliteFile, bucket: string, deletionId: string): string | undefined {
-  const entry = recordEntries(db, SETTINGS_CHANGES.prefix + bucket).at(-1);
-  if (!entry || entry.id < deletionId) return undefined;
-  const record = decodeRecord(SETTINGS_CHANGES, entry);
+/**
+ * Returns the `follows` of the last change of a bucket's settings, unless the deletion has superseded that change.
+ * Records supersede each other by their order. Their ids would not do, because those can be ahead of the clock.
+ */
+function followedBySettings(db: SqliteFile, bucket: string): string | undefined {
+  const change = recordEntries(db, SETTINGS_CHANGES.prefix + bucket).at(-1);
+  const deletion = recordEntries(db, DELETED_BUCKETS_ROW + bucket).at(-1);
+  if (!change?.row || !deletion?.row) return undefined;
+  if (compareOrders(publishedIn(change.row), publishedIn(deletion.row)) < 0) return undefined;
+  const record = decodeRecord(SETTINGS_CHANGES, change);
   return record.state === "present" ? record.value.follows : undefined;
 }
 

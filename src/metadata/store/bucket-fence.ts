@@ -1,14 +1,15 @@
 /**
- * Keeps new versions out of a bucket that is being deleted. `buckets/bucket-deletion.ts` puts up the fence, and has the
- * argument. The transaction that publishes a version looks for the fence, so on each node a version comes either before
- * the fence or not at all.
+ * Keeps new versions and settings out of a bucket that is being deleted. `buckets/bucket-deletion.ts` puts up the
+ * fence, and has the argument. The transaction that publishes a version looks for the fence, so on each node a version
+ * comes either before the fence or not at all.
  */
 
 import { CaskError } from "../../core/errors.ts";
 import { collection } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { deletionsOf, hasMissedDeletion } from "./bucket-deletions.ts";
+import { deletionsOf, hasMissedDeletion, SETTINGS_CHANGES } from "./bucket-deletions.ts";
 import { DIFFERENCE_MAX_MS } from "./cluster-clock.ts";
+import { detailsOf } from "./codec.ts";
 import { after } from "./lists.ts";
 import { timeOfId } from "./order.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
@@ -47,6 +48,18 @@ export function isFencedOff(db: SqliteFile, upload: Pick<NewVersion, "bucket" | 
   if (standingFences(db, bucket, nowMs).length > 0) return true;
   const deletions = deletionsOf(db, bucket);
   return deletions.some((deleted) => id < deleted.id) || hasMissedDeletion(deletions, upload);
+}
+
+/**
+ * Like `isFencedOff`, for the record that comes with each change of a bucket's settings. The caller has looked at the
+ * fence already. But its cached settings may be older than the database, and a deletion may arrive before its write.
+ */
+export function isChangeFencedOff(db: SqliteFile, { name, details }: Pick<NewVersion, "name" | "details">): boolean {
+  if (!name.startsWith(SETTINGS_CHANGES.prefix)) return false;
+  const bucket = name.slice(SETTINGS_CHANGES.prefix.length);
+  if (standingFences(db, bucket, db.nowMs).length > 0) return true;
+  const { follows } = detailsOf(details).metadata;
+  return (follows ?? "") < (deletionsOf(db, bucket).at(-1)?.id ?? "");
 }
 
 export function fencedOff(bucket: string): CaskError {

@@ -10,8 +10,8 @@ import {
   type Order,
   SYSTEM_BUCKET,
 } from "../object-version.ts";
-import { dueMark, SETTINGS_CHANGES } from "./bucket-deletions.ts";
-import { isFencedOff } from "./bucket-fence.ts";
+import { dueMark } from "./bucket-deletions.ts";
+import { isChangeFencedOff, isFencedOff } from "./bucket-fence.ts";
 import { isIntact } from "./checksum.ts";
 import {
   decodeDetails,
@@ -181,15 +181,23 @@ export function putDeleteMarker(db: SqliteFile, bucket: string, name: string, id
   return publish(db, id, markerOf({ id, bucket, name }, by)) !== null;
 }
 
-/** Publishes records or their delete markers, and drops the corrupt rows that they replace. */
-export function putRecord(db: SqliteFile, rows: NewVersion | NewVersion[], corruptIds: readonly string[] = []): void {
+/**
+ * Publishes records or their delete markers, and drops the corrupt rows that they replace. Returns false and stores
+ * nothing if they change the settings of a bucket that is fenced off.
+ */
+export function putRecord(
+  db: SqliteFile,
+  given: NewVersion | NewVersion[],
+  corruptIds: readonly string[] = [],
+): boolean {
+  const rows = [given].flat();
+  if (rows.some((row) => isChangeFencedOff(db, row))) return false;
   if (corruptIds.length > 0) dropCorrupt(db, corruptIds);
-  for (const row of [rows].flat()) {
+  for (const row of rows) {
     begin(db, row);
     publish(db, row.id);
-    // The deletion may have arrived since the change was prepared.
-    if (row.name.startsWith(SETTINGS_CHANGES.prefix)) markIfOutlived(db, row);
   }
+  return true;
 }
 
 /**

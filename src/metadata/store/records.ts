@@ -5,6 +5,7 @@ import type { Logger } from "../../core/log.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { type Collection, corruptRecord, isCorrupt, locationOf, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import { fencedOff } from "./bucket-fence.ts";
 import { encodeOrder, isMarkerRow, markerOf } from "./codec.ts";
 import { after } from "./lists.ts";
 import { idAt } from "./order.ts";
@@ -110,7 +111,9 @@ export class Records {
     const rows = this.rowsOf(fill);
     const replaced = rows.flatMap(({ name }) => this.entries(name, `${name}\0`));
     const corruptIds = replaced.flatMap(({ id, row }) => (row ? [] : id));
-    if (rows.length > 0) await this.store.write("putRecord", rows, corruptIds);
+    if (rows.length === 0) return;
+    const isStored = await this.store.write("putRecord", rows, corruptIds);
+    if (isStored === false) throw fencedOff("the bucket");
   }
 
   /** Returns the rows of a batch without storing them. */
