@@ -36,10 +36,10 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   if (blob) return restoreOneBlob(blob, options);
   const { cask, target, snapshot: wanted = "", atMs, rollbackAccess } = options;
   const info = await fetchClusterInfo(cask, options.clock ?? new SystemClock());
-  if (rollbackAccess && info.firstRestoredState === undefined) {
+  const run = new RestoreRun(options, info.clock, { hasOldNode: info.firstRestoredState === undefined });
+  if (rollbackAccess && run.hasOldNode) {
     throw new CaskError("NOT_BUILT", `${ROLLBACK_OPTION} needs version 0.10 or later: upgrade all nodes`);
   }
-  const run = new RestoreRun(options, info.clock);
   const onDamaged = (problem: string) => {
     // Falling back to an earlier state would overwrite objects or access with older ones than the operator expects.
     if (options.replace || rollbackAccess)

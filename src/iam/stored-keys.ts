@@ -310,15 +310,21 @@ export class StoredKeys {
    * decrypted.
    */
   async restore(row: SealedKey, { replaces = false } = {}): Promise<void> {
+    const secret = this.secretOfSaved(row);
+    const fields = withoutSecret(await this.withPresentParent(row));
+    const key = { ...fields, secret, ...(row.revokedMs && { revokedMs: row.revokedMs }) };
+    if (replaces && (await this.current()).some(({ name }) => name === row.name)) await this.remove(row.name);
+    return this.store(key, { createdMs: row.createdMs, needsPermissions: false });
+  }
+
+  /** Decrypts the secret of a key from a backup. Throws BAD_REQUEST if no cluster secret does. */
+  secretOfSaved(row: SealedKey): string {
     const secret = this.seals.decrypt(row.sealed, contextInBackup(row));
     if (secret === null) {
       const otherwise = "start `cask server` with the root credentials and master keys that it had at the backup";
       throw new CaskError("BAD_REQUEST", `${OTHER_SECRET}, or ${otherwise}`);
     }
-    const fields = withoutSecret(await this.withPresentParent(row));
-    const key = { ...fields, secret, ...(row.revokedMs && { revokedMs: row.revokedMs }) };
-    if (replaces && (await this.current()).some(({ name }) => name === row.name)) await this.remove(row.name);
-    return this.store(key, { createdMs: row.createdMs, needsPermissions: false });
+    return secret;
   }
 
   /**

@@ -49,6 +49,8 @@ export type BackupLine =
 export type AccessRequest =
   /** Fails with PRECONDITION_FAILED unless both have the same text. */
   | { readonly kind: "comparePolicies"; readonly policies: readonly [SealedPolicy, SealedPolicy] }
+  /** Fails with BAD_REQUEST unless the node can decrypt the key. */
+  | { readonly kind: "checkKey"; readonly key: SealedKey }
   /** These two replace what the cluster has under the name. */
   | { readonly kind: "putPolicy"; readonly policy: SealedPolicy }
   | { readonly kind: "putKey"; readonly key: SealedKey }

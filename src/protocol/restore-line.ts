@@ -85,7 +85,7 @@ const SEALED_POLICY = fields<SealedPolicy>({ name: text, sealed: mapOf(text) });
 const ACCESS_REQUEST = v.variant("kind", [
   v.strictObject({ kind: v.literal("comparePolicies"), policies: v.strictTuple([SEALED_POLICY, SEALED_POLICY]) }),
   v.strictObject({ kind: v.literal("putPolicy"), policy: SEALED_POLICY }),
-  v.strictObject({ kind: v.literal("putKey"), key: SEALED_KEY }),
+  v.strictObject({ kind: v.picklist(["checkKey", "putKey"]), key: SEALED_KEY }),
   v.strictObject({ kind: v.picklist(["removePolicy", "removeKey"]), name: text }),
   v.strictObject({ kind: v.literal("setAcl"), bucket: text, name: text, id, acl: ATTRIBUTES.acl }),
   v.strictObject({ kind: v.literal("dropAcl"), bucket: text, name: text, expected: text }),

@@ -89,6 +89,26 @@ test("a recovered cluster that has made a backup is still limited by the lost on
   expect(await isPublic()).toBe(false);
 });
 
+test("a state is limited by a successor that lacked many objects, once that loss is accepted", async () => {
+  const calendar = new Calendar();
+  site = await new Site(new MemoryTarget(), calendar).renew();
+  await site.put("docs/a");
+  await setAcl("public-read");
+  const beforeAttack = (await site.backUp()).snapshot;
+  calendar.nowMs += DAY_MS;
+  for (const name of "bcd") await site.put(`docs/ransom-${name}`);
+  await site.backUp();
+  await site.renew();
+  await site.restore({ snapshot: beforeAttack, rollbackAccess: true });
+  await setAcl("private");
+  calendar.nowMs += DAY_MS;
+  await site.backUp(null, { acceptsLoss: true });
+
+  await site.renew();
+  await site.restore({ snapshot: beforeAttack });
+  expect(await isPublic()).toBe(false);
+});
+
 test("objects that a lower max_bytes would evict are left out, and the setting is named", async () => {
   const calendar = new Calendar();
   site = await new Site(new MemoryTarget(), calendar).renew();

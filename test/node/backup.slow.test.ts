@@ -27,6 +27,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import type { BackupLine } from "../../src/protocol/backup.ts";
 import type { Status } from "../../src/serving/status/status.ts";
+import { allow, policy } from "../support/access/policies.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const KEYS = "boss:secret-of-boss:admin,anonymous::write";
@@ -341,6 +342,26 @@ test("restores access keys only on request, and only with their cluster secret",
   expect((await bringBack(other, { keys: true })).problems).toEqual([
     expect.stringContaining("another cluster secret"),
   ]);
+});
+
+test("a restore with a wrong secret names that, and a rollback of access then removes nothing", async () => {
+  const withSecret = (secret: string) => newNode({ CASK_CLUSTER_SECRET: secret, CASK_GOSSIP_PORT: "0" });
+  const old = await withSecret("the first secret");
+  const other = await withSecret("another secret");
+  await sendJson(old, "POST", "/policies/", { name: "readers", policy: policy(allow("GetObject", "docs/*")) });
+  const { snapshot } = await save(old);
+  await save(old);
+  const key = await sendJson<{ secret: string }>(other, "POST", "/keys/", { name: "app", right: "read", buckets: "*" });
+
+  expect((await bringBack(other, { snapshot, keys: true })).problems).toEqual([
+    expect.stringContaining("another cluster secret"),
+  ]);
+  for (const onPlanned of [undefined, async () => undefined]) {
+    await expect(bringBack(other, { snapshot, rollbackAccess: true, onPlanned })).rejects.toThrow(
+      "nothing was restored",
+    );
+  }
+  expect(await new Cask({ nodes: other.node.url, token: key.secret }).buckets()).toEqual([]);
 });
 
 test("names files that would expire at once, and restores no rule that deletes files", async () => {

@@ -17,6 +17,9 @@ export async function restoreAccess(context: OperatorContext, request: AccessReq
       if (first !== second) throw new CaskError("PRECONDITION_FAILED", "the policies differ");
       return;
     }
+    case "checkKey":
+      storedKeys.secretOfSaved(backupSeals.fromBackup(request.key));
+      return;
     case "putPolicy":
       return policies.put(request.policy.name, policies.open(backupSeals.fromBackup(request.policy)));
     case "removePolicy":

@@ -15,7 +15,7 @@ import type { SavedAccess } from "./saved-access.ts";
 export interface BucketStates {
   readonly cluster: CurrentSettings;
   readonly limit: AccessLimit | undefined;
-  /** Learns of each bucket whose access settings differ from the state's. */
+  /** Learns of each bucket whose access settings differ from those that the state and the limit allow. */
   readonly guard: AccessGuard;
 }
 
@@ -30,13 +30,17 @@ export class BucketRestore {
 
   /** `isPartial`: only a prefix or one object is restored, so the bucket gets only the saved restrictions. */
   async restore(line: SavedBucket, { isPartial = false } = {}): Promise<void> {
-    const { cluster, guard } = this.states;
+    const { cluster, guard, limit } = this.states;
     const { bucket } = line;
     const saved = { ...DEFAULTS, ...line.settings };
     if (line.isFromMinio && !cluster.isFromMinio) await this.restoreOrigin();
+    let allowed = saved;
     try {
+      allowed = limit?.restrict(bucket, saved) ?? saved;
       const former = cluster.get(bucket);
-      const next = this.choose(bucket, saved, isPartial);
+      // The restore takes nothing away from a bucket that has the state's access already. The guard protects what
+      // returns to it.
+      const next = this.choose(bucket, cluster.hasAccessOf(bucket, saved) ? saved : allowed, isPartial);
       if (next) await this.store(bucket, next);
       this.noteAccess(bucket, { saved, former, isPartial });
       this.noteDeletingSettings(bucket, former);
@@ -44,7 +48,7 @@ export class BucketRestore {
       if (!hasCode(error, "BAD_REQUEST")) throw error;
       this.run.addProblem(`the settings of ${bucket}: ${messageOf(error)}`);
     }
-    guard.add(bucket, saved, cluster.get(bucket));
+    guard.add(bucket, allowed, cluster.get(bucket));
   }
 
   /** A rollback deletes no bucket, so it names the public ones that the state lacks. */
@@ -57,17 +61,15 @@ export class BucketRestore {
   }
 
   /** Returns the settings to store, or null. Throws BAD_REQUEST if two bucket policies can't be combined. */
-  private choose(bucket: string, saved: BucketSettings, isPartial: boolean): BucketSettings | null {
+  private choose(bucket: string, wanted: BucketSettings, isPartial: boolean): BucketSettings | null {
     const { run } = this;
-    const { cluster, limit } = this.states;
+    const { cluster } = this.states;
     const { replace = false, rollbackAccess } = run.options;
-    // A bucket that has the state's access already gains nothing, so it needs none of the later restrictions.
-    const wanted = limit && !cluster.hasAccessOf(bucket, saved) ? limit.restrict(bucket, saved) : saved;
     const how = { replace, isPartial, onNote: (text: string) => run.note(text), nowMs: run.clock.wallMs() };
     const chosen = cluster.choose(bucket, wanted, how);
     const present = cluster.get(bucket);
-    if (!rollbackAccess || isPartial || haveSameAccess(chosen ?? present, saved)) return chosen;
-    return { ...(chosen ?? present), ...accessSettingsOf(saved) };
+    if (!rollbackAccess || isPartial || haveSameAccess(chosen ?? present, wanted)) return chosen;
+    return { ...(chosen ?? present), ...accessSettingsOf(wanted) };
   }
 
   private async store(bucket: string, settings: BucketSettings): Promise<void> {

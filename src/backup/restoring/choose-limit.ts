@@ -40,7 +40,6 @@ async function isWantedAsItWas(run: RestoreRun, { found, info, cluster }: LimitQ
   if (!replace || (snapshot === undefined && atMs === undefined)) return false;
   const state = `${found.name} ${found.changesUntil ?? ""}`;
   if (!cluster.isEmpty) return info.firstRestoredState === state;
-  const canRemember = info.firstRestoredState !== undefined;
-  if (canRemember && !run.isDry) await run.sender.sendAccess({ kind: "noteFirstState", state });
+  if (!run.hasOldNode && !run.isDry) await run.sender.sendAccess({ kind: "noteFirstState", state });
   return true;
 }

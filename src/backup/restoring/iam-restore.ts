@@ -25,7 +25,7 @@ export class IamRestore {
   private readonly states: IamStates;
   /** The policy names that mean something else in the cluster than in the state. */
   private readonly differentPolicies = new Set<string>();
-  /** The policy names that mean something else in the later state. */
+  /** The policy names that mean something else in the later state, or of which that is unknown. */
   private readonly revokedPolicies = new Set<string>();
   private readonly revokedKeys = new Set<string>();
 
@@ -42,8 +42,9 @@ export class IamRestore {
     const { saved, cluster, limit } = this.states;
     // A stored policy overrides the built-in one of its name, so it matters even to a state that lacks it.
     for (const name of [...cluster.policies.keys(), ...(limit?.access.policies.keys() ?? [])]) {
-      if (!saved.policies.has(name))
-        (cluster.policies.has(name) ? this.differentPolicies : this.revokedPolicies).add(name);
+      if (saved.policies.has(name)) continue;
+      const names = cluster.policies.has(name) ? this.differentPolicies : this.revokedPolicies;
+      names.add(name);
     }
     for (const policy of saved.policies.values()) await this.restorePolicy(policy);
     for (const key of saved.keys.values()) await this.restoreKey(key);
@@ -66,14 +67,21 @@ export class IamRestore {
     const { name } = saved;
     const what = `the policy ${name}`;
     const present = cluster.policies.get(name);
-    if (limit && !(await this.isCertainlySame(saved, limit.access.policies.get(name)))) this.revokedPolicies.add(name);
-    if (limit && !present && this.revokedPolicies.has(name)) {
-      run.note(`left out ${what}, because ${limit.reason}; ${ROLLBACK_OPTION} restores it`);
+    const later = limit && (await this.compare(saved, limit.access.policies.get(name)));
+    if (later && later !== "same") this.revokedPolicies.add(name);
+    if (!present && later === "different") {
+      run.note(`left out ${what}, because ${limit?.reason}; ${ROLLBACK_OPTION} restores it`);
+      return;
+    }
+    if (!present && later instanceof Error) {
+      const text = `left out ${what}, because it can't be compared with that of the later state: ${later.message}`;
+      if (run.options.keys) run.addProblem(text);
+      else run.note(text);
       return;
     }
     if (!run.options.keys || (present && run.isDry)) {
       if (!present) run.note(`left out ${what}; --keys restores it`);
-      else if (!(await this.isCertainlySame(saved, present))) this.noteDifferent(name);
+      else if ((await this.compare(saved, present)) === "different") this.noteDifferent(name);
       return;
     }
     // The node compares the texts, and stores only a missing policy.
@@ -89,13 +97,13 @@ export class IamRestore {
     this.run.note(`the policy ${name} differs from the saved one, and stays; ${ROLLBACK_OPTION} replaces it`);
   }
 
-  /** False also if no node can tell. If it lacks the secret, a restore with the option reports that. */
-  private async isCertainlySame(saved: SealedPolicy, other: SealedPolicy | undefined): Promise<boolean> {
+  /** Returns the reason if the node can't tell, because it lacks the secret or is too old. */
+  private async compare(saved: SealedPolicy, other: SealedPolicy | undefined): Promise<"same" | "different" | Error> {
     try {
-      return other !== undefined && (await this.run.sender.haveSameText(saved, other));
+      return other !== undefined && (await this.run.sender.haveSameText(saved, other)) ? "same" : "different";
     } catch (error) {
-      if (hasCode(error, "BAD_REQUEST")) return false;
-      throw error;
+      if (!hasCode(error, "BAD_REQUEST")) throw error;
+      return this.run.hasOldNode ? new Error("that needs version 0.10 or later, so upgrade all nodes") : error;
     }
   }
 
@@ -104,13 +112,15 @@ export class IamRestore {
     const what = `the access key ${saved.name}`;
     const differs = `${what} differs from the saved one, and stays; ${ROLLBACK_OPTION} replaces it`;
     const present = this.states.cluster.keys.get(saved.name);
+    const revocation = this.whyRevoked(saved);
+    // Even if the cluster has the key: its disks may be from before the revocation, and its service accounts must not
+    // return.
+    if (revocation !== undefined) this.revokedKeys.add(saved.name);
     if (present) {
       if (run.options.keys && !isSameKey(saved, present)) run.note(differs);
       return;
     }
-    const revocation = this.whyRevoked(saved);
     const conflict = revocation === undefined ? this.whyConflicting(saved) : undefined;
-    if (revocation !== undefined) this.revokedKeys.add(saved.name);
     if (conflict !== undefined && run.options.keys) {
       run.addProblem(`${what}: left out, because ${conflict}; ${ROLLBACK_OPTION} restores both`);
     } else if (revocation !== undefined || conflict !== undefined) {
@@ -131,9 +141,11 @@ export class IamRestore {
     if (!limit) return undefined;
     if (!isSameKey(saved, limit.access.keys.get(saved.name))) return limit.reason;
     const policy = saved.policies?.find((name) => this.revokedPolicies.has(name));
-    if (policy !== undefined) return `its policy ${policy} was changed later`;
+    if (policy !== undefined) return `its policy ${policy} may have been changed later`;
     const parent = saved.account?.parent;
-    return parent !== undefined && this.revokedKeys.has(parent) ? `its parent ${parent} is left out` : undefined;
+    return parent !== undefined && this.revokedKeys.has(parent)
+      ? `the rights of its parent ${parent} may have been changed later`
+      : undefined;
   }
 
   /** Returns why the key would allow something else in this cluster than in the state, or undefined. */

@@ -1,3 +1,4 @@
+import { CaskError, hasCode } from "../../core/errors.ts";
 import type { SealedKey, SealedPolicy } from "../../iam/iam-records.ts";
 import type { AccessRequest } from "../../protocol/backup.ts";
 import { isSameKey } from "./comparison.ts";
@@ -29,6 +30,7 @@ export class IamRollback {
 
   async restoreAll(): Promise<void> {
     const { saved } = this;
+    await this.assertHasSecret();
     for (const name of [...this.keys.keys()]) {
       if (saved.keys.has(name) || !this.keys.has(name)) continue;
       if (await this.remove(`the access key ${name}`, { kind: "removeKey", name })) this.forget(name);
@@ -41,6 +43,29 @@ export class IamRollback {
     for (const name of added) if (attached.has(name)) await this.removePolicy(name);
     for (const key of saved.keys.values()) await this.restoreKey(key);
     for (const name of added) if (!attached.has(name)) await this.removePolicy(name);
+  }
+
+  /**
+   * With a wrong secret, the rollback would remove the keys that work, and bring back none. A single key that can't be
+   * decrypted is another matter: it may not have worked at the time of the backup either, and must not block the rest.
+   */
+  private async assertHasSecret(): Promise<void> {
+    const requests: AccessRequest[] = [
+      ...[...this.saved.policies.values()].map(
+        (policy) => ({ kind: "comparePolicies", policies: [policy, policy] }) as const,
+      ),
+      ...[...this.saved.keys.values()].map((key) => ({ kind: "checkKey", key }) as const),
+    ];
+    let refusal: CaskError | undefined;
+    for (const request of requests) {
+      try {
+        return await this.run.sender.sendAccess(request);
+      } catch (error) {
+        if (!hasCode(error, "BAD_REQUEST")) throw error;
+        refusal = error;
+      }
+    }
+    if (refusal) throw new CaskError("BAD_REQUEST", `nothing was restored, because ${refusal.message}`);
   }
 
   private async removePolicy(name: string): Promise<void> {

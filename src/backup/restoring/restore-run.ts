@@ -11,6 +11,8 @@ export class RestoreRun {
   readonly options: RestoreOptions;
   readonly clock: Clock;
   readonly sender: Sender;
+  /** Whether the node is older than 0.10, and so refuses `Sender.sendAccess`. */
+  readonly hasOldNode: boolean;
   readonly counts: Record<Outcome, number> = {
     restored: 0,
     unchanged: 0,
@@ -21,7 +23,8 @@ export class RestoreRun {
   };
   private readonly mentioned = new Set<string>();
 
-  constructor(options: RestoreOptions, clock: Clock) {
+  constructor(options: RestoreOptions, clock: Clock, { hasOldNode = false } = {}) {
+    this.hasOldNode = hasOldNode;
     this.options = options;
     this.clock = clock;
     this.sender = new Sender(options.cask, options.target, new RateLimit(options.bytesPerSecond, clock));

@@ -7,10 +7,10 @@ import { findRollback } from "../changes/rollback.ts";
 import { readState } from "../changes/saved-state.ts";
 import type { Saved } from "../lines.ts";
 import type { Target } from "../target.ts";
-import { hasGeneratedName, snapshotsOf } from "./catalog.ts";
-import { type Candidate, lastAdditionTo, laterThan } from "./choice.ts";
+import { hasGeneratedName, snapshotsOf, stateMsOf } from "./catalog.ts";
+import { type Candidate, changesUntilOf, lastAdditionTo, laterThan } from "./choice.ts";
 import { candidatesFor, changesFor, type FoundSnapshot } from "./find-snapshot.ts";
-import { sinceAccepted } from "./losses.ts";
+import { lastAcceptedNumber, sinceAccepted } from "./losses.ts";
 
 export type LaterState<T> =
   /** The restored state is the newest one, or the cluster has all that follow it. */
@@ -73,18 +73,33 @@ async function newestLacked(
   return undefined;
 }
 
-/**
- * Returns a cluster, and then each that was restored from the one before and took its place. A copy does not count if
- * the original went on saving, or if it may be a test copy (`diverged`).
- */
+/** Returns a cluster, and then those that have taken its place, in the order in which they began. */
 function lineageOf(first: string, all: readonly Candidate[]): string[] {
   const lineage = [first];
-  for (;;) {
-    const last = snapshotsOf(lineage.at(-1), all).at(-1);
-    const successor = last && all.findLast(({ origin, cluster }) => origin === last.name && !lineage.includes(cluster));
-    if (!successor || (lastAdditionTo(last) ?? "") > (successor.originChanges ?? "")) return lineage;
-    const lastOfSuccessor = snapshotsOf(successor.cluster, all).at(-1);
-    if (!lastOfSuccessor || lastOfSuccessor.diverged) return lineage;
-    lineage.push(successor.cluster);
+  for (const cluster of new Set(all.map((entry) => entry.cluster))) {
+    const snapshots = snapshotsOf(cluster, all);
+    const isSuccessor = lineage.some((former) => hasReplaced(snapshots, snapshotsOf(former, all)));
+    if (isSuccessor && !lineage.includes(cluster)) lineage.push(cluster);
   }
+  return lineage;
+}
+
+/**
+ * Whether a cluster has taken the place of a former one. It must have begun after that one's last save. And it must
+ * have had all objects of one of its states, or the operator must have accepted that it lacks some. Otherwise it may be
+ * a test copy, or a second cluster in the same target, whose state says nothing about what the former one has revoked.
+ */
+function hasReplaced(snapshots: readonly Candidate[], ofFormer: readonly Candidate[]): boolean {
+  const [first] = snapshots;
+  const last = snapshots.at(-1);
+  const lastOfFormer = ofFormer.at(-1);
+  if (!first || !last || !lastOfFormer || first.number <= lastOfFormer.number) return false;
+  // The clocks of two clusters may differ, so their times are compared only if the snapshot does not name the last
+  // change.
+  const hadStopped =
+    first.origin === lastOfFormer.name
+      ? (lastAdditionTo(lastOfFormer) ?? "") <= (first.originChanges ?? "")
+      : (changesUntilOf(lastOfFormer) ?? "") <= new Date(stateMsOf(first)).toISOString();
+  const isRestored = !last.diverged && ofFormer.some(({ name }) => name === last.origin);
+  return hadStopped && (isRestored || lastAcceptedNumber(snapshots) > 0);
 }

@@ -238,7 +238,9 @@ export const BACKUP_MUTANTS = [
     what: "an older state makes a bucket public that was closed later",
     hunter: "backup",
     test: "test/backup/recovered-access",
-    edits: [{ file: "src/backup/restoring/bucket-restore.ts", from: "limit.restrict(bucket, saved)", to: "saved" }],
+    edits: [
+      { file: "src/backup/restoring/bucket-restore.ts", from: "limit?.restrict(bucket, saved) ?? saved", to: "saved" },
+    ],
   },
   {
     name: "backup-knows-only-volumes",

@@ -46,7 +46,14 @@ export class Intruder {
       await policies.attach("analyst", ["reports"], "only");
       await policies.attach("shop", ["reports", "uploads"], "only");
       await policies.attach("reader", ["readonly"], "only");
+    });
+  }
+
+  /** Adds a service account and objects, which an earlier copy of the disks lacks. */
+  async grow(): Promise<void> {
+    await this.site.ask(this.site.first, async (node) => {
       await addAccount(node, "job-of-shop", "shop");
+      for (const bucket of BUCKETS) await this.put(node, bucket, "open/c");
     });
   }
 

@@ -55,6 +55,12 @@ export function assertNoRevival({ before, after }: Restored, limit: Rights | "da
   for (const [what, value] of after.iam) {
     if (isDeepStrictEqual(value, before.iam.get(what))) continue;
     assert.deepEqual(value, newest.iam.get(what), `${what} has come back although it was revoked`);
+    const parent = `the access key ${(value as { parent?: string }).parent}`;
+    assert.deepEqual(
+      after.iam.get(parent),
+      newest.iam.get(parent),
+      `${what} has come back with its parent's former rights`,
+    );
     for (const policy of after.policiesOfKeys.get(what) ?? []) {
       const [present, latest] = [after, newest].map(({ iam }) => iam.get(`the policy ${policy}`));
       assert.deepEqual(present, latest, `${what} has come back with the former policy ${policy}`);

@@ -1,5 +1,5 @@
 /**
- * An intruder changes rights and objects, and the cluster then loses its disks, only its metadata, or nothing. An operator
+ * An intruder changes rights and objects, and the cluster then loses its disks, its metadata, its latest changes, or nothing. An operator
  * recovers by the printed advice. Each restore is interrupted, completed and repeated, and must keep the three rules.
  */
 
@@ -16,7 +16,7 @@ import { ATTACKS, Intruder } from "./intruder.ts";
 import { Rights } from "./rights.ts";
 import { assertNoRevival, assertNoSubstitutes, assertSameAccess, OPTION } from "./rules.ts";
 
-const LOSSES = ["disks lost", "metadata lost", "nothing lost"] as const;
+const LOSSES = ["disks lost", "metadata lost", "disks put back", "nothing lost"] as const;
 const PLANS = ["advice followed", "named state first", "state as it was", "newest state damaged"] as const;
 export const EVENTS = [...ATTACKS, ...LOSSES, ...PLANS, "restore interrupted", "access rolled back"];
 
@@ -60,6 +60,9 @@ class Recovery {
     const intruder = new Intruder(site);
     const runner = new BackupProcess(site, site.first, this.target);
     await intruder.setUp();
+    await site.cluster.pass(3_000);
+    const copies = site.hosts.map(({ run }) => run?.copyOfDirectory());
+    await intruder.grow();
     await runner.rounds.run(true);
     const healthy = new Rights(await linesOfCluster(site));
     const atMs = site.nowMs;
@@ -71,14 +74,15 @@ class Recovery {
       if (site.chance(0.2)) await runner.rounds.run(false);
     }
     const loss = site.pick(LOSSES);
-    const plan = loss === "nothing lost" ? "named state first" : site.pick(PLANS);
+    const plan = loss === "nothing lost" || loss === "disks put back" ? "named state first" : site.pick(PLANS);
     const lastSnapshot = plan === "newest state damaged" || site.chance(0.3) ? await runner.backUp() : undefined;
     await site.cluster.pass(3_000);
     await runner.rounds.run(false);
     const newest = new Rights(await linesOfCluster(site));
     site.note(loss);
     site.note(plan);
-    if (loss !== "nothing lost") await this.lose(loss, newest);
+    if (loss === "disks put back") await this.putBack(copies, newest);
+    else if (loss !== "nothing lost") await this.lose(loss, newest);
 
     if (plan === "state as it was") {
       this.limit = undefined;
@@ -114,6 +118,18 @@ class Recovery {
     }
     // A timer may make a backup of the empty cluster before anybody restores it.
     if (site.chance(0.3)) await this.terminalOf(this.cluster).backUp();
+  }
+
+  /** The cluster is then older than the named state, and goes on saving in some runs. */
+  private async putBack(copies: readonly (Uint8Array | undefined)[], newest: Rights): Promise<void> {
+    const { site } = this;
+    this.limit = newest;
+    for (const [index, host] of site.hosts.entries()) {
+      site.cluster.kill(host, "for the copy", 0);
+      host.disk.metastore = copies[index];
+    }
+    await site.heal();
+    if (site.chance(0.5)) await this.terminalOf(site).rounds.run(false);
   }
 
   private async newSite(number: number): Promise<Site> {
