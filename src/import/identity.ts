@@ -77,25 +77,40 @@ export function mayBeOfSource(claimed: ClaimedBucket, claims: readonly ClaimedBu
   return hasSameAccount(claimed, source) || claims.some(isSibling);
 }
 
-async function isRecognized(sides: Sides, bucket: SourceBucket, claimed: ClaimedBucket): Promise<boolean> {
-  const { source } = sides;
+async function isRecognized(run: Run, bucket: SourceBucket, claimed: ClaimedBucket): Promise<boolean> {
+  const { source } = run;
   const hasRealDates = !source.isGateway && claimed.createdMs !== null && bucket.settings.createdMs !== null;
   // Some providers give a bucket a new date when its policy changes, so at the same address a version may still prove
   // it.
   if (!source.isGateway && !hasSameAddress(claimed, source) && !hasSameDate(claimed, source)) return false;
-  switch (await overlapOf(sides, bucket)) {
+  switch (await overlapOf(run, bucket)) {
     case "a version":
       return true;
     case "nothing to compare":
       // An empty bucket has nothing to lose. But two real creation dates prove two buckets.
       return hasSameDate(claimed, source) || (!hasRealDates && hasSameAddress(claimed, source));
     case "all keys":
-      // Without creation dates, no proof is left once applications have overwritten every object. Such a bucket goes
-      // on, but under a new id, so it proves nothing about the others.
-      return !hasRealDates && hasSameAccount(claimed, source);
+      return !hasRealDates && hasSameAccount(claimed, source) && (await goesOnWithoutProof(run, bucket));
     case "too little":
       return false;
   }
+}
+
+/**
+ * Without creation dates, no proof is left once applications have overwritten every object, although such a move must
+ * go on. It does if the operator has asked for a mirror with `--delete`, and if nothing can be deleted: the source has
+ * every single key, and no versions. The bucket then gets a new id, so it proves nothing about the others.
+ */
+async function goesOnWithoutProof({ source, cask, deletes, print }: Run, bucket: SourceBucket): Promise<boolean> {
+  if (!deletes || bucket.settings.versioning) return false;
+  for await (const { versions } of cask.pagesOf(bucket.name)) {
+    for (const { name } of versions) if ((await listAgain(source, bucket, name)).versions.length === 0) return false;
+  }
+  print(
+    `Note: the bucket ${bucket.name} has the same keys as in cask, but other objects, which replace them. ` +
+      'If this is another server, undo that with "cask rollback"',
+  );
+  return true;
 }
 
 async function hasCommonVersion(sides: Sides, name: string): Promise<boolean> {

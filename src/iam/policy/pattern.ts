@@ -58,6 +58,15 @@ export class Pattern {
     return this.rest.length === 1 && this.rest[0] === ANY_TEXT;
   }
 
+  /** Returns a text that matches, with this filling for each `*`. */
+  example(filling: string): string {
+    const textOf = (token: number) => {
+      if (token === ANY_TEXT) return filling;
+      return token === ANY_CHAR ? "x" : String.fromCodePoint(token);
+    };
+    return this.head + this.rest.map(textOf).join("");
+  }
+
   matches(text: string): boolean {
     if (this.isExact) return text === this.head;
     return text.startsWith(this.head) && (this.isPrefix || this.run(text) === "match");

@@ -1,7 +1,9 @@
 /** Finds out what the source really serves without an access key. A server may show a policy that it does not apply. */
 
 import { isPublicBucket, policyInEffect } from "../../buckets/settings.ts";
+import { messageOf } from "../../core/errors.ts";
 import { evaluate, type Statement } from "../../iam/policy/evaluate.ts";
+import { Pattern } from "../../iam/policy/pattern.ts";
 import { hasStatus, SourceError, type SourceRequest } from "./connection.ts";
 import type { Source } from "./server.ts";
 import type { SourceBucket } from "./settings.ts";
@@ -41,8 +43,9 @@ export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?
   const readings = requests.filter((request) => request !== undefined);
   const probes = readings.length > 0 ? readings : uploadListingsUnder(name, allowing);
   let verdict: PolicyVerdict = probes.length > 0 ? "applied" : "unknown";
+  const headers = headersWantedBy(policyInEffect(settings, name));
   for (const probe of probes) {
-    if ((await answerToAnonymous(source, probe)) !== "refused") continue;
+    if ((await answerToAnonymous(source, { ...probe, headers })) !== "refused") continue;
     // Without the permission to list, Amazon also refuses an absent object.
     const mayBeExpected = dependsOnSender(bucket) || probe === ofAbsentObject;
     if (!mayBeExpected) return "refused";
@@ -54,8 +57,22 @@ export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?
 /** In an empty bucket, NoSuchKey shows that the request was allowed. */
 function absentObjectUnder(bucket: string, allowing: readonly Statement[]): SourceRequest | undefined {
   const resources = allowing.filter(({ actions }) => actions.has("s3:GetObject")).flatMap((each) => each.resources);
-  const prefix = resources.find(({ isPrefix, head }) => isPrefix && head.startsWith(`${bucket}/`));
-  return prefix && { path: prefix.head + ABSENT_KEY };
+  const pattern = resources.find(({ head }) => head.startsWith(`${bucket}/`));
+  return pattern && { path: pattern.example(ABSENT_KEY) };
+}
+
+/** Returns a `Referer` and a `User-Agent` that the policy admits, as a site with hotlink protection needs. */
+function headersWantedBy(statements: readonly Statement[]): Record<string, string> {
+  const headers: Record<string, string> = {};
+  for (const { denies, conditions = [] } of statements) {
+    for (const { conditionKey, header, test, values } of conditions) {
+      const [value] = values;
+      const isWanted = conditionKey === "client" && test === (denies ? "differs" : "matches");
+      const text = isWanted && value instanceof Pattern ? value.example("www") : "";
+      if (header && /^[!-~][ -~]*$/.test(text)) headers[header] ??= text;
+    }
+  }
+  return headers;
 }
 
 /** Returns only listings that the policy as a whole allows: a statement may name another resource, or meet a Deny. */
@@ -90,11 +107,19 @@ function uploadListingsUnder(bucket: string, allowing: readonly Statement[]): So
   return isAllowed ? [{ path: bucket, query: { uploads: "", "max-uploads": "1" } }] : [];
 }
 
+type Answer = "served" | "absent" | "refused";
+
 /** `absent`: the request was allowed, but there is no such object. Rejects if the answer is unknown. */
-export async function answerToAnonymous(
-  source: Source,
-  request: SourceRequest,
-): Promise<"served" | "absent" | "refused"> {
+export async function answerToAnonymous(source: Source, request: SourceRequest): Promise<Answer> {
+  const answer = await send(source, request);
+  if (answer !== "served") return answer;
+  // A proxy may answer with its login page and the status 200. It then does so for an object that does not exist, too.
+  const [bucket] = request.path.split("/");
+  const ofAbsentObject = await send(source, { method: "HEAD", path: `${bucket}/${ABSENT_KEY}` });
+  return ofAbsentObject === "served" ? "refused" : "served";
+}
+
+async function send(source: Source, request: SourceRequest): Promise<Answer> {
   try {
     const response = await source.connection.open({ ...request, isAnonymous: true });
     if (request.method === "HEAD") response.resume();
@@ -104,9 +129,9 @@ export async function answerToAnonymous(
     // Where accounts have their own bucket names, an anonymous client finds no bucket.
     if (hasStatus(error, 404) && error.code === "NoSuchKey") return "absent";
     // Only a response with a body shows whether the object was just deleted, or a proxy hides it.
-    if (request.method === "HEAD" && hasStatus(error, 404))
-      return answerToAnonymous(source, { ...request, method: "GET" });
+    if (request.method === "HEAD" && hasStatus(error, 404)) return send(source, { ...request, method: "GET" });
     if (error instanceof SourceError && !error.isTemporary) return "refused";
-    throw error;
+    const advice = "If a proxy drops such requests, import from the address behind it";
+    throw new Error(`a request without an access key has failed: ${messageOf(error)}. ${advice}`, { cause: error });
   }
 }

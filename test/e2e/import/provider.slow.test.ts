@@ -174,6 +174,20 @@ describe("at one address", () => {
     expect(await keysIn(`${name}-assets`)).toEqual(["logo"]);
   });
 
+  test("a gateway without any unchanged object changes nothing without --delete, or if it lacks a single key", async () => {
+    provider.serverName = "VERSITYGW";
+    const keys = Array.from({ length: 45 }, (_, i) => `page-${String(i).padStart(2, "0")}`);
+    const fill = (some: string[], body: string) =>
+      provider.add(name, Object.fromEntries(some.map((key) => [key, body])));
+    fill(keys, "production");
+    await importFully(provider, cask);
+    fill(keys, "staging");
+    await importPartly(provider, cask);
+    fill(keys.slice(1), "staging");
+    await importPartly(provider, cask, "--delete");
+    expect([await bodyOf("page-00"), await bodyOf("page-44")]).toEqual(["production", "production"]);
+  });
+
   test("a gateway without any unchanged object goes on with a bucket that keeps its keys, but deletes no other", async () => {
     provider.serverName = "VERSITYGW";
     provider.add(name, { a: "1" });
@@ -377,6 +391,29 @@ describe("what deletes or publishes", () => {
     provider.intercept = (asked) => refuseAnonymous(asked, asked.key === "");
     await importFully(provider, cask);
     expect(await anonymousStatusOf("/a")).toBe(200);
+  });
+
+  test("brings a policy that only admits some Referer, or only keys that the bucket lacks", async () => {
+    const condition = { StringNotLike: { "aws:Referer": "https://*.example.com/*" } };
+    const statements = [allow("GetObject", `${name}/*.gif`), deny("GetObject", `${name}/*`, condition)];
+    provider.add(name, { "a.txt": "1" }).settings["policy"] = forEverybody(...statements);
+    provider.servesAnonymously = true;
+    provider.intercept = (asked) => {
+      const isAllowed =
+        asked.key.endsWith(".gif") && /^https:\/\/\w+\.example\.com\//.test(asked.headers.referer ?? "");
+      return refuseAnonymous(asked, !isAllowed);
+    };
+    await importFully(provider, cask);
+    expect(await hasSetting("policy")).toBe(true);
+  });
+
+  test("takes the login page of a proxy for no download", async () => {
+    const bucket = provider.add(name, { a: "1" });
+    provider.intercept = ({ headers }) => (headers.authorization ? undefined : { status: 200, body: "Log in" });
+    await importFully(provider, cask);
+    bucket.settings["policy"] = publicPolicy();
+    await importPartly(provider, cask);
+    expect(await anonymousStatusOf("/a")).toBe(403);
   });
 
   test("publishes an empty bucket that the source serves", async () => {
