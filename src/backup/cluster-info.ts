@@ -15,6 +15,7 @@ export interface ClusterInfo {
   readonly encryptedBackup: EncryptedBackup | undefined;
   /** See `ClusterState`. Undefined if the node is older than 0.10. */
   readonly firstRestoredState: string | null | undefined;
+  readonly hasWebIdentities: boolean;
 }
 
 export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterInfo> {
@@ -25,6 +26,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     encrypted_target: encryptedTarget,
     has_seen_key: hasSeenKey = false,
     first_restored_state: firstRestoredState,
+    has_web_identities: hasWebIdentities = false,
   } = await cask.requests
     .json<Partial<ClusterState>>(pathTo("backup-state"))
     .catch((error: unknown): Partial<ClusterState> => {
@@ -39,7 +41,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     timer: (ms, then) => own.timer(ms, then),
   };
   const encryptedBackup = encryptedTarget === undefined ? undefined : { target: encryptedTarget, hasSeenKey };
-  return { clock, volumes, backupsEnded, encryptedBackup, firstRestoredState };
+  return { clock, volumes, backupsEnded, encryptedBackup, firstRestoredState, hasWebIdentities };
 }
 
 /**

@@ -36,7 +36,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   if (blob) return restoreOneBlob(blob, options);
   const { cask, target, snapshot: wanted = "", atMs, rollbackAccess } = options;
   const info = await fetchClusterInfo(cask, options.clock ?? new SystemClock());
-  const run = new RestoreRun(options, info.clock, { hasOldNode: info.firstRestoredState === undefined });
+  const run = new RestoreRun(options, info.clock, info);
   if (rollbackAccess && run.hasOldNode) {
     throw new CaskError("NOT_BUILT", `${ROLLBACK_OPTION} needs version 0.10 or later: upgrade all nodes`);
   }

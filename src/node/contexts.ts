@@ -146,7 +146,7 @@ export function mainPortContexts(
     },
     operators: {
       ...status,
-      ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies"),
+      ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies", "webIdentities"),
       ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
       ...pick(parts, "blobListing", "blobVerifier"),
       encryptedBackup: () => parts.continuousBackup.encryptedBackup(),

@@ -95,7 +95,9 @@ export interface ClusterState {
   readonly encrypted_target?: string | undefined;
   /** Only with `encrypted_target`. See `EncryptedBackup`. */
   readonly has_seen_key?: boolean | undefined;
-  /** The saved state that was restored with `--replace` while the cluster had nothing, or null. Since 0.10. */
+  /** Whether identities of an OIDC provider can get the stored policies. Since 0.10. */
+  readonly has_web_identities?: boolean;
+  /** Identifies what was restored with `--replace` while the cluster had nothing, or null. Since 0.10. */
   readonly first_restored_state?: string | null;
   /** Only with `?position=`: whether the cluster has all changes up to that position. */
   readonly has_position?: boolean;

@@ -204,6 +204,7 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly secrets: SecretCheck;
   readonly sessions: AdminSessions;
   readonly backupSeals: BackupSeals;
+  readonly webIdentities: S3Context["webIdentities"];
   readonly encryptedBackup: () => EncryptedBackup | undefined;
   readonly storedKeys: StoredKeys;
   readonly policies: StoredPolicies;

@@ -81,6 +81,14 @@ test.each([{ paths: [] }, { paths: ["other/b"] }])(
   },
 );
 
+test("one object that was restored into an empty cluster does not lift the limit for the rest of its state", async () => {
+  await loseCluster(["docs/b"]);
+  await site.restore({ snapshot: whilePublic, replace: true, place: "docs/a", exact: true });
+  await site.restore({ snapshot: afterClosing });
+  await site.restore({ snapshot: whilePublic, replace: true });
+  expect(await isPublic()).toBe(false);
+});
+
 test("a recovered cluster that has made a backup is still limited by the lost one's last state", async () => {
   await loseCluster(["docs/b"]);
   await site.restore({ snapshot: afterClosing });

@@ -5,7 +5,10 @@ import {
   CompleteMultipartUploadCommand,
   CreateBucketCommand,
   CreateMultipartUploadCommand,
+  DeleteBucketPolicyCommand,
   PutBucketCorsCommand,
+  PutBucketPolicyCommand,
+  PutObjectAclCommand,
   PutObjectCommand,
   PutObjectTaggingCommand,
   S3Client,
@@ -27,7 +30,7 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import type { BackupLine } from "../../src/protocol/backup.ts";
 import type { Status } from "../../src/serving/status/status.ts";
-import { allow, policy } from "../support/access/policies.ts";
+import { allow, deny, forEverybody, policy } from "../support/access/policies.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const KEYS = "boss:secret-of-boss:admin,anonymous::write";
@@ -362,6 +365,47 @@ test("a restore with a wrong secret names that, and a rollback of access then re
     );
   }
   expect(await new Cask({ nodes: other.node.url, token: key.secret }).buckets()).toEqual([]);
+});
+
+test("with OIDC, an older state brings no policy while the cluster lacks one that was tightened later", async () => {
+  const settings = { CASK_CLUSTER_SECRET: "the first secret", CASK_GOSSIP_PORT: "0" };
+  const old = await newNode(settings);
+  const put = (name: string, statement: object) =>
+    sendJson(old, "POST", "/policies/", { name, policy: policy(statement) });
+  await put("staff", allow("GetObject", "docs/*"));
+  await put("no-pay", deny("GetObject", "docs/pay/*"));
+  const { snapshot } = await save(old);
+  await put("no-pay", deny("GetObject", "docs/pay/* docs/plans/*"));
+  await save(old);
+
+  // The provider is asked only when somebody presents a token.
+  const fresh = await newNode({
+    ...settings,
+    CASK_OPENID_URL: `${old.node.url}/openid`,
+    CASK_OPENID_AUDIENCE: "cask",
+  });
+  await expect(bringBack(fresh, { snapshot, keys: true })).rejects.toThrow("without the policy no-pay");
+  expect(await bringBack(fresh, { keys: true })).toMatchObject({ restored: 2, problems: [] });
+  expect(await bringBack(fresh, { snapshot, keys: true })).toMatchObject({ restored: 0, problems: [] });
+});
+
+test("a rollback of a prefix gives no object an ACL that only a former Deny made harmless", async () => {
+  const cluster = await newNode();
+  const place = { Bucket: "docs", Key: "pay/a" };
+  await cluster.s3.send(new CreateBucketCommand({ Bucket: "docs" }));
+  await cluster.s3.send(new PutObjectCommand({ ...place, Body: "text", ACL: "public-read" }));
+  await cluster.s3.send(
+    new PutBucketPolicyCommand({ Bucket: "docs", Policy: forEverybody(deny("GetObjectVersion", "docs/pay/*")) }),
+  );
+  await save(cluster);
+  await cluster.s3.send(new DeleteBucketPolicyCommand({ Bucket: "docs" }));
+  await cluster.s3.send(new PutObjectAclCommand({ ...place, ACL: "private" }));
+
+  const { restored, problems } = await bringBack(cluster, { place: "docs/pay/", rollbackAccess: true });
+  expect({ restored, problems }).toEqual({
+    restored: 0,
+    problems: [expect.stringContaining("only the saved bucket policy denies")],
+  });
 });
 
 test("names files that would expire at once, and restores no rule that deletes files", async () => {

@@ -66,7 +66,7 @@ export async function sendListing(context: OperatorContext, req: Request, res: R
 }
 
 export async function clusterState(
-  { cluster, backend, objects, encryptedBackup }: OperatorContext,
+  { cluster, backend, objects, encryptedBackup, webIdentities }: OperatorContext,
   { position }: Record<string, unknown>,
 ): Promise<ClusterState> {
   const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
@@ -76,6 +76,7 @@ export async function clusterState(
     backups_ended: Number.isFinite(objects.backups.heldSinceMs()) ? undefined : objects.backups.last()?.ended,
     encrypted_target: encrypted?.target,
     has_seen_key: encrypted?.hasSeenKey,
+    has_web_identities: Boolean(webIdentities),
     first_restored_state: objects.backups.firstRestoredState(),
     time_ms: objects.backups.wallMs(),
     volumes: [...new Set(volumes)].filter((volume) => volume !== ""),

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import type { ClusterInfo } from "../cluster-info.ts";
 import type { ClusterLists } from "../cluster-lists.ts";
 import type { FoundSnapshot } from "../snapshots/find-snapshot.ts";
@@ -33,12 +34,13 @@ export async function chooseLimit(run: RestoreRun, question: LimitQuestion): Pro
 
 /**
  * For compatibility, a state that is named with `replace` comes back as it was if the cluster has nothing. The cluster
- * has something once that restore has begun. So it remembers the state, and the same command goes on as it began.
+ * has something once that restore has begun. So it remembers the state and the place, and the same command goes on as
+ * it began.
  */
 async function isWantedAsItWas(run: RestoreRun, { found, info, cluster }: LimitQuestion): Promise<boolean> {
-  const { snapshot, atMs, replace } = run.options;
+  const { snapshot, atMs, replace, place = "", exact = false } = run.options;
   if (!replace || (snapshot === undefined && atMs === undefined)) return false;
-  const state = `${found.name} ${found.changesUntil ?? ""}`;
+  const state = hash("sha256", JSON.stringify([found.name, found.changesUntil, place, exact]));
   if (!cluster.isEmpty) return info.firstRestoredState === state;
   if (!run.hasOldNode && !run.isDry) await run.sender.sendAccess({ kind: "noteFirstState", state });
   return true;

@@ -5,7 +5,7 @@
  * the state has it, the key would come back as something that it never was, so it is left out too.
  */
 
-import { hasCode } from "../../core/errors.ts";
+import { CaskError, hasCode } from "../../core/errors.ts";
 import type { SealedKey, SealedPolicy } from "../../iam/iam-records.ts";
 import type { AccessLimit } from "./access-limit.ts";
 import { isSameKey } from "./comparison.ts";
@@ -40,6 +40,14 @@ export class IamRestore {
    */
   async restoreAll(): Promise<void> {
     const { saved, cluster, limit } = this.states;
+    const needed = await this.laterPolicyForWebIdentities();
+    if (needed !== undefined) {
+      const reason =
+        `OIDC identities could gain access without the policy ${needed}, which was added or changed later. ` +
+        `Restore the newest state first, with --keys, or add ${ROLLBACK_OPTION}`;
+      if (this.run.options.keys) throw new CaskError("BAD_REQUEST", `nothing was restored, because ${reason}`);
+      return this.run.note(`left out the access keys and policies, because ${reason}`);
+    }
     // A stored policy overrides the built-in one of its name, so it matters even to a state that lacks it.
     for (const name of [...cluster.policies.keys(), ...(limit?.access.policies.keys() ?? [])]) {
       if (saved.policies.has(name)) continue;
@@ -55,6 +63,22 @@ export class IamRestore {
     for (const name of cluster.policies.keys()) {
       if (!saved.policies.has(name)) this.noteAdded(`the policy ${name}`, ROLLBACK_OPTION);
     }
+  }
+
+  /**
+   * Returns a policy of the later state that the cluster would lack, if that can widen access.
+   *
+   * A key whose policy is left out is left out too. But an OIDC identity gets whichever of its claimed policies exist.
+   * It would get the others without the Deny of the missing one, or the built-in policy that the missing one overrides.
+   */
+  private async laterPolicyForWebIdentities(): Promise<string | undefined> {
+    const { saved, cluster, limit } = this.states;
+    if (!limit || !this.run.hasWebIdentities) return undefined;
+    for (const [name, later] of limit.access.policies) {
+      if (!cluster.policies.has(name) && (await this.compare(later, saved.policies.get(name))) === "different")
+        return name;
+    }
+    return undefined;
   }
 
   private noteAdded(what: string, remedy: string): void {

@@ -1,5 +1,6 @@
 /** Decides which ACL the restored versions of one object key get. */
 
+import { messageOf } from "../../core/errors.ts";
 import type { Acl } from "../../metadata/object-version.ts";
 import type { RestoredObject } from "../../objects/restore.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
@@ -105,6 +106,12 @@ export class ObjectAccess {
     const { bucket, name, id, details } = copy;
     const acl = this.states.guard.wouldPublish(file) ? "private" : file.acl;
     if (acl === details.acl) return [];
+    try {
+      // The saved ACL may have been harmless only beside a Deny, which the restore of a prefix does not bring back.
+      if (stricterAcl(acl, details.acl) !== acl) this.states.guard.assertKeepsDenials(file);
+    } catch (error) {
+      return [run.failure(`the ACL of ${bucket}/${name}`, messageOf(error))];
+    }
     const send = () => run.sender.sendAccess({ kind: "setAcl", bucket, name, id, acl });
     const outcome = await run.attempt(`the ACL of ${bucket}/${name}`, send);
     if (outcome !== "restored") return [outcome];

@@ -1,6 +1,7 @@
 import type { Clock } from "../../core/async/clock.ts";
 import { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import type { ClusterInfo } from "../cluster-info.ts";
 import type { RestoreOptions } from "./restore-options.ts";
 import { Sender } from "./sender.ts";
 
@@ -13,6 +14,7 @@ export class RestoreRun {
   readonly sender: Sender;
   /** Whether the node is older than 0.10, and so refuses `Sender.sendAccess`. */
   readonly hasOldNode: boolean;
+  readonly hasWebIdentities: boolean;
   readonly counts: Record<Outcome, number> = {
     restored: 0,
     unchanged: 0,
@@ -23,8 +25,9 @@ export class RestoreRun {
   };
   private readonly mentioned = new Set<string>();
 
-  constructor(options: RestoreOptions, clock: Clock, { hasOldNode = false } = {}) {
-    this.hasOldNode = hasOldNode;
+  constructor(options: RestoreOptions, clock: Clock, info?: ClusterInfo) {
+    this.hasOldNode = info !== undefined && info.firstRestoredState === undefined;
+    this.hasWebIdentities = info?.hasWebIdentities === true;
     this.options = options;
     this.clock = clock;
     this.sender = new Sender(options.cask, options.target, new RateLimit(options.bytesPerSecond, clock));
