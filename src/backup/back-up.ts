@@ -13,7 +13,7 @@ import { Lock, STALE_MS } from "./lock.ts";
 import { keepMissingBlobs } from "./missing-blobs.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
 import { type Header, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
-import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
+import { type CatalogEntry, readCatalog, snapshotsOf } from "./snapshots/catalog.ts";
 import { describeRollbacks, lastSecondWriterReport, SECOND_WRITER } from "./snapshots/losses.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { findOwnCluster } from "./snapshots/own-cluster.ts";
@@ -130,19 +130,18 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const isPartial = !isAccepted && (unverified !== undefined || saver.result().problems > 0);
     const next = { lines, totals: saver.totals, timeMs, volumes, ownCluster, isAccepted, isPartial };
     const snapshot = snapshotName(timeMs);
+    const common = await nextHeader(cached, catalog, next);
+    const rolledBackFrom = ownCluster === undefined ? await findLostByRebuild(options, common, catalog) : lacked;
     const header = {
-      ...(await nextHeader(cached, catalog, next)),
+      ...common,
       position: (await positionOf(metadata))?.position,
       blobLists: lastOfEachWriter(blobLists),
       listedMs,
-      ...(seesSecondWriter ? { secondWriter: true as const } : { rolledBackFrom: lacked }),
+      ...(seesSecondWriter ? { secondWriter: true as const } : { rolledBackFrom }),
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
     };
     await writeSnapshot(target, snapshot, lock.guard(lines), header);
-    if (lost.count > 0) {
-      const what = `WARNING: the cluster can't read ${formatCount(lost.count, "object")}; "cask lost" lists them`;
-      onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
-    }
+    noteLost(lost.count, options);
     noteCaveats(header, catalog, options);
     const warnings = noteWarnings({ ...header, name: snapshot, isEmpty: false }, ownSnapshots, options);
     return {
@@ -176,6 +175,21 @@ function noteCaveats(header: Header, catalog: readonly CatalogEntry[], { onNote 
         'If it has replaced that cluster, run "cask backup" once with --accept-loss',
     );
   }
+}
+
+function noteLost(count: number, { onNote }: BackupOptions): void {
+  if (count === 0) return;
+  const what = `WARNING: the cluster can't read ${formatCount(count, "object")}; "cask lost" lists them`;
+  onNote?.(`${what}. The snapshot has those that were saved earlier, and "cask restore" restores them`);
+}
+
+/**
+ * A cluster that was rebuilt from footers has none of its history, but the ids of its objects show which snapshots it
+ * continues. It lacks what a rebuild can't restore, so their last state must be kept as after a rollback.
+ */
+async function findLostByRebuild({ cask, target }: BackupOptions, made: Header, catalog: readonly CatalogEntry[]) {
+  const last = snapshotsOf(made.cluster, catalog).at(-1);
+  return last && !made.accepted ? findRollback(cask, target, last) : undefined;
 }
 
 /** `own`: the cluster's earlier snapshots. */

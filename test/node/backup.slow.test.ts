@@ -408,6 +408,28 @@ test("a rollback of a prefix gives no object an ACL that only a former Deny made
   });
 });
 
+test("after a rebuild from footers, a backup warns that the former state has more, and pruning keeps that", async () => {
+  const clock = new SystemClock();
+  const root = await folders.make();
+  const settings = { CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root };
+  const old = await newNode(settings, clock);
+  for (const name of "abc") await old.cask.bucket("docs").put(name, name);
+  const { snapshot } = await save(old);
+  await running.pop()?.stop();
+  for (const suffix of ["", "-wal", "-shm"]) await rm(join(root, `files.sqlite${suffix}`), { force: true });
+
+  const rebuilt = await newNode(settings, clock);
+  expect(await (await rebuilt.cask.requests.send("/files-found/", { method: "POST" }))?.text()).toContain(
+    '"done":true',
+  );
+  for (const day of [1, 4, 7, 10]) {
+    clock.wallMs = () => Date.now() + day * 86_400_000;
+    expect(await save(rebuilt)).toMatchObject({ files: 3, rolledBack: true });
+  }
+  await removeOld(target, parseKeep("1d"));
+  expect(await target.exists(snapshotPath(snapshot))).toBe(true);
+});
+
 test("names files that would expire at once, and restores no rule that deletes files", async () => {
   const clock = new SystemClock();
   const cluster = await newNode({}, clock);
