@@ -42,15 +42,25 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   }
   const onDamaged = (problem: string) => {
     // Falling back to an earlier state would overwrite objects or access with older ones than the operator expects.
-    if (options.replace || rollbackAccess)
-      throw new CaskError("CORRUPT", `${problem}: choose another with --snapshot or --at`);
+    if (options.replace || rollbackAccess) {
+      const advice = 'choose another with --snapshot or --at, from those that "cask backup list --points" shows';
+      throw new CaskError("CORRUPT", `${problem}: ${advice}`);
+    }
     run.addProblem(`${problem}; the one before it is used`);
   };
   return ClusterLists.use(cask, async (lists) => {
     const read = (lines: AsyncIterable<Saved>) => lists.copy(lines);
     const into = { cask, volumes: info.volumes };
     const onNote = (text: string) => run.note(text);
-    const found = await findSnapshot(target, { wanted, atMs, into, read, onDamaged, onNote });
+    const found = await findSnapshot(target, {
+      wanted,
+      atMs,
+      acceptsEmptied: rollbackAccess,
+      into,
+      read,
+      onDamaged,
+      onNote,
+    });
     const metadata = await lists.metadata();
     const cluster = await CurrentSettings.read(metadata);
     const presentBlobs = await lists.blobs();

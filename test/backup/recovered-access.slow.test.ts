@@ -1,9 +1,12 @@
 import { hash } from "node:crypto";
+import { PutObjectAclCommand, S3Client } from "@aws-sdk/client-s3";
+import { changeName, changePath } from "../../src/backup/changes/change-file.ts";
 import { requestMetadata } from "../../src/backup/cluster-lists.ts";
 import { contentPath } from "../../src/backup/contents.ts";
 import type { RestoreOptions } from "../../src/backup/restore.ts";
 import { CurrentSettings } from "../../src/backup/restoring/current-settings.ts";
 import { type BucketSettings, DEFAULTS } from "../../src/buckets/settings.ts";
+import { settingsOfPolicy } from "../../src/iam/policy/bucket-policy.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { Calendar, DAY_MS, Site } from "../support/backup/site.ts";
 
@@ -14,6 +17,21 @@ let afterClosing: string;
 async function isPublic(): Promise<boolean> {
   const settings = await CurrentSettings.read(requestMetadata(site.cask));
   return settings.get("docs").acl === "public-read";
+}
+
+async function aclsOfObjects(): Promise<Record<string, string | undefined>> {
+  const acls: Record<string, string | undefined> = {};
+  for await (const line of requestMetadata(site.cask)) {
+    if (line.kind === "current") acls[line.file.name] = line.file.details.acl;
+  }
+  return acls;
+}
+
+async function publishObject(name: string): Promise<void> {
+  const credentials = { accessKeyId: "boss", secretAccessKey: "secret-of-boss" };
+  const s3 = new S3Client({ endpoint: site.s3Url, region: "us-east-1", forcePathStyle: true, credentials });
+  await s3.send(new PutObjectAclCommand({ Bucket: "docs", Key: name, ACL: "public-read" }));
+  s3.destroy();
 }
 
 const setAcl = (acl: "private" | "public-read") => setSettings({ acl });
@@ -186,4 +204,72 @@ test("a state is limited by the cluster that was restored from it and then lost 
   await site.restore({ snapshot: ofSecondCluster });
   await site.restore({ snapshot: ofFirstCluster, replace: true });
   expect(await isPublic()).toBe(false);
+});
+
+test("a restore that skips an emptied state says how to get its access keys", async () => {
+  await loseCluster();
+  await site.restore();
+  expect(site.notes).toContainEqual(expect.stringContaining(`also restore with --keys --snapshot ${afterClosing}`));
+});
+
+test("a rollback to a time at which the cluster had no objects takes the access of that time", async () => {
+  await loseCluster();
+  const result = await site.restore({ atMs: site.machineClock.wallMs() + DAY_MS, rollbackAccess: true });
+  expect(result).toMatchObject({ snapshot: afterClosing });
+  expect(await isPublic()).toBe(false);
+});
+
+test("change files without their snapshot count as a later state that can't be read", async () => {
+  const target = new MemoryTarget();
+  site = await new Site(target, new Calendar()).renew();
+  await site.put("docs/a");
+  await setAcl("public-read");
+  const { snapshot } = await site.backUp();
+  const missing = snapshot.replace("2027", "2028");
+  const name = changeName(site.machineClock.wallMs() + DAY_MS, "0a");
+  target.files.set(changePath({ snapshot: missing, name }), Buffer.from("changes"));
+  await site.renew();
+
+  expect(await site.restore()).toMatchObject({ restored: 1, problems: 1 });
+  expect(site.notes).toContainEqual(expect.stringContaining(`the snapshot ${missing} is missing`));
+  expect(await isPublic()).toBe(false);
+});
+
+/** Returns a policy of more than half the allowed size, so that two of them can't be combined. */
+function largeDenial(prefixes: readonly string[]): Partial<BucketSettings> {
+  const fillers = Array.from({ length: 30 }, (_, i) => `${prefixes[0]}-${i}-${"x".repeat(400)}`);
+  const Resource = [...prefixes, ...fillers].map((prefix) => `arn:aws:s3:::docs/${prefix}*`);
+  const Statement = [{ Effect: "Deny", Principal: "*", Action: "s3:GetObject", Resource }];
+  return settingsOfPolicy(JSON.stringify({ Version: "2012-10-17", Statement }), "docs");
+}
+
+test("objects keep the restrictions of the later state if the two bucket policies can't be combined", async () => {
+  const calendar = new Calendar();
+  site = await new Site(new MemoryTarget(), calendar).renew();
+  for (const name of ["denied-later", "blocked-later"]) {
+    await site.put(`docs/${name}`);
+    await publishObject(name);
+  }
+  await setSettings(largeDenial(["other"]));
+  const earlier = (await site.backUp()).snapshot;
+  calendar.nowMs += DAY_MS;
+  await setSettings({ ...largeDenial(["denied-later"]), ownership: "BucketOwnerEnforced" });
+  await site.backUp();
+  await site.renew();
+
+  expect(await site.restore({ snapshot: earlier })).toMatchObject({ restored: 1, problems: 2 });
+  expect(await aclsOfObjects()).toEqual({ "blocked-later": "private" });
+});
+
+test("a rollback closes an object that was published by uploading its bytes again", async () => {
+  const calendar = new Calendar();
+  site = await new Site(new MemoryTarget(), calendar).renew();
+  await site.put("docs/a", "secret");
+  const { snapshot } = await site.backUp();
+  calendar.nowMs += DAY_MS;
+  await site.put("docs/a", "secret");
+  await publishObject("a");
+
+  await site.restore({ snapshot, rollbackAccess: true });
+  expect(await aclsOfObjects()).toEqual({ a: undefined });
 });

@@ -41,7 +41,7 @@ test("a Deny from MinIO never stands in for one that binds everybody", () => {
   ] as const;
   expect(pairs.map(([own, other]) => isMarked(strictest("docs", own, other).policy))).toEqual([false, false, true]);
   const guard = new AccessGuard();
-  guard.add("docs", ofCask, ofMinio);
+  guard.add("docs", [ofCask], ofMinio);
   expect(() => guard.assertKeepsDenials({ bucket: "docs", name: "private/a" } as RestoredObject)).toThrow(
     "only the saved bucket policy",
   );

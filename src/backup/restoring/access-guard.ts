@@ -1,5 +1,5 @@
 import { haveSameAccess } from "../../buckets/restrictions.ts";
-import { type BucketSettings, statementsInEffect } from "../../buckets/settings.ts";
+import { type BucketSettings, ignoresPublicAcls, statementsInEffect } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import { applies, type Condition, type Statement } from "../../iam/policy/evaluate.ts";
@@ -13,28 +13,41 @@ type GuardedObject = Omit<RestoredObject, "partBytes">;
 /** The senders that meet all of these conditions. */
 type Senders = readonly Condition["text"][];
 
+/** How the access settings of a bucket differ from saved ones. */
+interface Difference {
+  readonly saved: readonly Statement[];
+  readonly present: readonly Statement[];
+  /** Whether the ACL `public-read` has an effect now that it did not have then. */
+  readonly enablesAcls: boolean;
+}
+
 /** Keeps restored objects as closed as they were in the backup, in buckets whose access settings differ from it. */
 export class AccessGuard {
-  private readonly buckets = new Map<string, Record<"saved" | "present", readonly Statement[]>>();
+  private readonly buckets = new Map<string, readonly Difference[]>();
 
-  add(bucket: string, saved: BucketSettings, present: BucketSettings): void {
-    if (haveSameAccess(saved, present)) return;
-    this.buckets.set(bucket, {
-      saved: statementsInEffect(saved, bucket),
-      present: statementsInEffect(present, bucket),
-    });
+  /** The objects must keep the restrictions of each of the `saved` settings. */
+  add(bucket: string, saved: readonly BucketSettings[], present: BucketSettings): void {
+    const differences = saved
+      .filter((settings) => !haveSameAccess(settings, present))
+      .map((settings) => ({
+        saved: statementsInEffect(settings, bucket),
+        present: statementsInEffect(present, bucket),
+        enablesAcls: ignoresPublicAcls(settings) && !ignoresPublicAcls(present),
+      }));
+    this.buckets.set(bucket, differences);
   }
 
   /** Throws BAD_REQUEST if somebody could read or delete the object although the saved bucket policy denies that. */
   assertKeepsDenials(object: GuardedObject): void {
-    const policies = this.buckets.get(object.bucket);
-    if (!policies) return;
-    for (const action of PROTECTED) {
-      const deniedThen = sendersOf(policies.saved, "Deny", action, object);
-      const deniedNow = sendersOf(policies.present, "Deny", action, object);
-      if (areAmong(deniedThen, deniedNow)) continue;
-      const advice = `add that Deny again, or restore the whole bucket with --replace or ${ROLLBACK_OPTION}`;
-      throw new CaskError("BAD_REQUEST", `left out, because only the saved bucket policy denies ${action}: ${advice}`);
+    for (const { saved, present } of this.buckets.get(object.bucket) ?? []) {
+      for (const action of PROTECTED) {
+        const deniedThen = sendersOf(saved, "Deny", action, object);
+        const deniedNow = sendersOf(present, "Deny", action, object);
+        if (areAmong(deniedThen, deniedNow)) continue;
+        const advice = `add that Deny again, or restore the whole bucket with --replace or ${ROLLBACK_OPTION}`;
+        const reason = `left out, because only the saved bucket policy denies ${action}`;
+        throw new CaskError("BAD_REQUEST", `${reason}: ${advice}`);
+      }
     }
   }
 
@@ -43,12 +56,13 @@ export class AccessGuard {
    * prevents that.
    */
   wouldPublish(object: GuardedObject): boolean {
-    const policies = this.buckets.get(object.bucket);
-    if (!policies) return false;
-    const allowedThen = sendersOf(policies.saved, "Allow", "s3:GetObject", object);
-    const allowedNow = sendersOf(policies.present, "Allow", "s3:GetObject", object);
-    const deniedNow = sendersOf(policies.present, "Deny", "s3:GetObject", object);
-    return !areAmong(allowedNow, [...allowedThen, ...deniedNow]);
+    return (this.buckets.get(object.bucket) ?? []).some(({ saved, present, enablesAcls }) => {
+      if (enablesAcls && object.acl === "public-read") return true;
+      const allowedThen = sendersOf(saved, "Allow", "s3:GetObject", object);
+      const allowedNow = sendersOf(present, "Allow", "s3:GetObject", object);
+      const deniedNow = sendersOf(present, "Deny", "s3:GetObject", object);
+      return !areAmong(allowedNow, [...allowedThen, ...deniedNow]);
+    });
   }
 }
 

@@ -66,7 +66,11 @@ export class AccessLimit {
    * that was deleted later may have been closed before that, so it gets no grant. Throws as `strictest` does.
    */
   restrict(bucket: string, saved: BucketSettings): BucketSettings {
-    return { ...saved, ...strictest(bucket, saved, this.access.buckets.get(bucket) ?? DEFAULTS) };
+    return { ...saved, ...strictest(bucket, saved, this.settingsOf(bucket)) };
+  }
+
+  settingsOf(bucket: string): BucketSettings {
+    return this.access.buckets.get(bucket) ?? DEFAULTS;
   }
 
   /**

@@ -34,9 +34,11 @@ export class BucketRestore {
     const { bucket } = line;
     const saved = { ...DEFAULTS, ...line.settings };
     if (line.isFromMinio && !cluster.isFromMinio) await this.restoreOrigin();
-    let allowed = saved;
+    // If the two states can't be combined, the objects must keep the restrictions of each.
+    let binding = limit ? [saved, limit.settingsOf(bucket)] : [saved];
     try {
-      allowed = limit?.restrict(bucket, saved) ?? saved;
+      const allowed = limit?.restrict(bucket, saved) ?? saved;
+      binding = [allowed];
       const former = cluster.get(bucket);
       // The restore takes nothing away from a bucket that has the state's access already. The guard protects what
       // returns to it.
@@ -48,7 +50,7 @@ export class BucketRestore {
       if (!hasCode(error, "BAD_REQUEST")) throw error;
       this.run.addProblem(`the settings of ${bucket}: ${messageOf(error)}`);
     }
-    guard.add(bucket, allowed, cluster.get(bucket));
+    guard.add(bucket, binding, cluster.get(bucket));
   }
 
   /** A rollback deletes no bucket, so it names the public ones that the state lacks. */

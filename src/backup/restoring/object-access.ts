@@ -4,11 +4,11 @@ import { messageOf } from "../../core/errors.ts";
 import type { Acl } from "../../metadata/object-version.ts";
 import type { RestoredObject } from "../../objects/restore.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
-import { hasData, type SavedData, type SavedVersion } from "../lines.ts";
+import { hasData, type SavedData, type SavedObject, type SavedVersion } from "../lines.ts";
 import type { ListedObject } from "../listing.ts";
 import type { AccessGuard } from "./access-guard.ts";
 import { type AclLimit, stricterAcl, type VersionRole } from "./access-limit.ts";
-import { hasSameContent } from "./comparison.ts";
+import { hasSameBytes, hasSameContent } from "./comparison.ts";
 import { ROLLBACK_OPTION } from "./restore-options.ts";
 import type { Outcome, RestoreRun } from "./restore-run.ts";
 import { PresentVersions } from "./versions.ts";
@@ -90,8 +90,9 @@ export class ObjectAccess {
     const outcomes: Outcome[] = [];
     for (const saved of lines) {
       if (!hasData(saved)) continue;
-      // Without versioning, or as a new version, a restored object gets another id.
-      const isCopied = saved.kind === "current" && this.current !== null && hasSameContent(saved, this.current);
+      // Without versioning, or as a new version, a restored object gets another id. So does one that somebody has
+      // copied onto itself, which is a way to change its ACL.
+      const isCopied = saved.kind === "current" && this.current !== null && holdsData(this.current, saved);
       const copies = [this.present.find(saved), isCopied ? this.current : undefined];
       for (const [index, copy] of copies.entries()) {
         const isRepeated = index > 0 && copy?.id === copies[0]?.id;
@@ -125,4 +126,8 @@ export class ObjectAccess {
     if (acl !== "public-read" || !run.isFirstMention("public ACL", bucket)) return;
     run.note(`${bucket}: objects such as ${name} ${run.isDry ? "would return" : "return"} with the ACL public-read`);
   }
+}
+
+function holdsData(object: ListedObject, saved: SavedObject): boolean {
+  return hasSameContent(saved, object) || hasSameBytes(saved, object);
 }

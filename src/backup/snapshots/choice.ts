@@ -25,6 +25,15 @@ export function nextToTry(candidates: readonly Candidate[], ownCluster: string |
   return [unreadable ?? best];
 }
 
+/** Lets the empty states of a cluster that had data before compete like any other. */
+export function withEmptiedStates(candidates: readonly Candidate[]): Candidate[] {
+  const clustersWithData = new Set<string>();
+  return candidates.map((entry) => {
+    if (!entry.isEmpty && !entry.error) clustersWithData.add(entry.cluster);
+    return clustersWithData.has(entry.cluster) ? { ...entry, isEmpty: false } : entry;
+  });
+}
+
 export function laterThan(entry: Candidate, entries: readonly Candidate[]): Candidate[] {
   return entries.slice(entries.indexOf(entry) + 1);
 }

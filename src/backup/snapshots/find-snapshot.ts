@@ -8,8 +8,9 @@ import { DamagedFile } from "../line-file.ts";
 import { isVersion, type Saved } from "../lines.ts";
 import { readSnapshot, snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
+import { optionsOf } from "../timeline/timeline.ts";
 import { type CatalogEntry, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
-import { type Candidate, changesUntilOf, laterThan, nextToTry } from "./choice.ts";
+import { type Candidate, changesUntilOf, laterThan, nextToTry, withEmptiedStates } from "./choice.ts";
 import { Totals } from "./comparison.ts";
 import { describeRollbacks, lastSecondWriterReport, SECOND_WRITER, sinceAccepted } from "./losses.ts";
 import { Offers } from "./offers.ts";
@@ -22,6 +23,11 @@ export interface SnapshotQuery<T> {
   readonly wanted: string;
   /** Only states up to this time count. Without it, a `wanted` snapshot comes without its change files. */
   readonly atMs?: number | undefined;
+  /**
+   * Whether a cluster's state counts even if all its objects were deleted. Its keys and policies are still newer than
+   * those of the state before it.
+   */
+  readonly acceptsEmptied?: boolean | undefined;
   /** The cluster that is restored, if there is one. Its own snapshots are preferred. */
   readonly into?: RunningCluster;
   /** Must read the snapshot to its end, because only the checksum there shows that all lines are right. */
@@ -52,6 +58,7 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
   const catalog = await readCatalog(target);
   const ownCluster = query.into && (await findOwnCluster(query.into, catalog));
   let candidates = await candidatesFor(target, catalog, query);
+  if (query.acceptsEmptied) candidates = withEmptiedStates(candidates);
   while (candidates.length > 0) {
     const choices = nextToTry(candidates, ownCluster);
     const entry = choices[0] as Candidate;
@@ -66,10 +73,7 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
       const state = { snapshot: entry.name, chain, blobs: listed.blobs };
       const { lines, totals } = await readChosen(target, state, query);
       if (query.atMs === undefined) await offers.assertNoLoss(entry, state, totals);
-      const skipped = laterThan(entry, candidates);
-      if (skipped.some(({ isEmpty }) => isEmpty)) {
-        query.onNote("skipped later snapshots without objects; --snapshot names one");
-      }
+      noteSkipped(entry, candidates, query);
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
       const changesUntil = changesUntilOf({ ...entry, changes: chain });
       return { name: entry.name, changesUntil, lines, state, catalog, ownCluster };
@@ -192,6 +196,15 @@ function matchingName(catalog: readonly CatalogEntry[], wanted: string): Catalog
   const matches = catalog.filter(({ name }) => name.startsWith(wanted));
   const originals = matches.filter(hasGeneratedName);
   return originals.length > 0 ? originals : matches;
+}
+
+function noteSkipped(chosen: Candidate, candidates: readonly Candidate[], { onNote }: SnapshotQuery<unknown>): void {
+  const skipped = laterThan(chosen, candidates).filter(({ isEmpty }) => isEmpty);
+  if (skipped.length > 0) onNote("skipped later snapshots without objects; --snapshot names one");
+  const emptied = skipped.findLast(({ cluster }) => cluster === chosen.cluster);
+  if (!emptied) return;
+  const options = optionsOf({ snapshot: emptied.name, at: changesUntilOf(emptied) });
+  onNote(`for the access keys, policies and buckets that were added later, also restore with --keys ${options}`);
 }
 
 /** Tells the operator why the chosen snapshot may not have everything that they expect. */

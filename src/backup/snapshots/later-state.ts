@@ -3,9 +3,11 @@
 import type { Cask } from "../../client/cask-on-node.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { newestIntactChain } from "../changes/chain.ts";
+import { listAllChanges } from "../changes/change-file.ts";
 import { findRollback } from "../changes/rollback.ts";
 import { readState } from "../changes/saved-state.ts";
 import type { Saved } from "../lines.ts";
+import { listSnapshots } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { hasGeneratedName, snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf, lastAdditionTo, laterThan } from "./choice.ts";
@@ -37,6 +39,8 @@ export async function readLaterState<T>(
   // The cluster of an unreadable snapshot is unknown, so each later one may be the newest of this history.
   const unreadable = laterThan(newest, all).findLast((entry) => entry.error && hasGeneratedName(entry));
   if (unreadable) return { state: "unknown", damage: messageOf(unreadable.error) };
+  const deleted = await findDeletedSnapshot(target, newest);
+  if (deleted) return { state: "unknown", damage: `the snapshot ${deleted} is missing, but its change files exist` };
   const damaged: string[] = [];
   const chain = await newestIntactChain(target, changesFor(newest, all), (problem) => damaged.push(problem));
   if (damaged[0] !== undefined) return { state: "unknown", damage: damaged[0] };
@@ -47,6 +51,14 @@ export async function readLaterState<T>(
     if (!hasCode(error, "CORRUPT") && !hasCode(error, "NOT_FOUND")) throw error;
     return { state: "unknown", damage: messageOf(error) };
   }
+}
+
+/** Returns a later snapshot of which only change files are left. Pruning never removes the newest state. */
+async function findDeletedSnapshot(target: Target, newest: Candidate): Promise<string | undefined> {
+  // A snapshot is written before its change files, so it must be listed after them.
+  const withChanges = [...(await listAllChanges(target)).keys()];
+  const existing = await listSnapshots(target);
+  return withChanges.find((name) => name > newest.name && !existing.includes(name));
 }
 
 /**

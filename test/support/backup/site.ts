@@ -37,6 +37,7 @@ export class Site {
   /** What the commands have printed. */
   readonly notes: string[] = [];
   cask!: Cask;
+  s3Url!: string;
   private node: StartedNode | undefined;
   private readonly target: Target;
 
@@ -49,7 +50,11 @@ export class Site {
   /** Starts an empty node, in place of the former one. */
   async renew(): Promise<this> {
     await this.stop();
-    this.node = await startNode({ CASK_ACCESS_KEYS: "boss:secret-of-boss:admin" }, { clock: this.nodeClock });
+    this.node = await startNode(
+      { CASK_ACCESS_KEYS: "boss:secret-of-boss:admin", CASK_S3_API_PORT: "0" },
+      { clock: this.nodeClock },
+    );
+    this.s3Url = this.node.s3Url;
     this.cask = new Cask({ nodes: this.node.url, token: "secret-of-boss" });
     return this;
   }
