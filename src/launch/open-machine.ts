@@ -40,6 +40,10 @@ export interface DriveStart {
 
 export interface OpenMachine {
   readonly folders: readonly string[];
+  /** The base URL of each drive's node. */
+  readonly urls: readonly string[];
+  /** Whether the machine has a host name or address of its own, from its command line or CASK_BASE_URL. */
+  readonly isNamed: boolean;
   /** The settings that all nodes share, with the ports of the first. */
   readonly config: Config;
   /** Rejects with the reason while the drive can't be used. */
@@ -193,6 +197,8 @@ async function enroll(inspected: InspectedMachine): Promise<OpenMachine> {
     await mkdir(config.CASK_DISK_BACKEND_ROOT, PRIVATE_FOLDER).catch(() => undefined);
   return {
     folders,
+    urls: layout.drives.map(({ url }) => url),
+    isNamed: inspected.address !== "",
     config,
     noteClusterId: (id) => layout.noteClusterId(id),
     async confirmStart() {

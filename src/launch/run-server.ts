@@ -1,6 +1,8 @@
+import { rmSync } from "node:fs";
 import { type Environment, setDiskThreads } from "../config/config.ts";
 import { borrowableFractionOf, budgetOf, logBudget, memorySettingFor } from "../config/memory-setting.ts";
 import { serverSettings } from "../config/minio/translation.ts";
+import { cannotStart } from "../config/minio/variables.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import { messageOf } from "../core/errors.ts";
@@ -10,15 +12,17 @@ import { TRANSFERS } from "../core/memory/transfers.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
-import { MachineAddress } from "../node/machine-address.ts";
+import { MachineAddress, type MachineAddressOptions } from "../node/machine-address.ts";
 import { type DriveAttributes, OwnDrive } from "../node/own-drive.ts";
 import { runNode } from "../node/run-node.ts";
 import { SUPERVISED, send } from "../node/supervised.ts";
+import { type DriveSockets, isPrivateFolder } from "../peer/drive-sockets.ts";
 import { logBanner } from "./banner.ts";
 import { Gateway, SERVING_MAX_COUNT } from "./gateway.ts";
 import { gatherMetrics } from "./machine-metrics.ts";
 import { type OpenMachine, openMachine } from "./open-machine.ts";
 import { FEW_ARENAS, FRUGAL_MALLOC } from "./small-container.ts";
+import { makeSocketFolder } from "./socket-folder.ts";
 import { type PlannedNode, Supervisor } from "./supervisor.ts";
 
 /** The variable in which a node's process gets its `DriveAssignment`. Arguments would show the secrets to all users. */
@@ -26,7 +30,7 @@ const ASSIGNMENT = "SUPERVISED_BY_CASK";
 
 interface DriveAssignment {
   readonly drive: DriveAttributes;
-  readonly address: Pick<MachineAddress, "port" | "isOwn">;
+  readonly address: MachineAddressOptions;
   readonly borrowableFraction: number;
 }
 
@@ -100,35 +104,9 @@ async function supervise(machine: OpenMachine, services: Services, isJson: boole
     CASK_S3_API_PORT: s3Port = 0,
   } = machine.config;
   logBudget(machine.config, services.log);
-  const machineBytes = budgetOf(machine.config);
   const nodeCount = machine.folders.length;
-  const servingCount = affordableServingCount(machineBytes, { nodeCount, servingCount: SERVING_MAX_COUNT });
-  const budgets = nodeBudgets(machineBytes, { nodeCount, servingCount });
-  const borrowableFraction = borrowableFractionOf(machine.config, servingCount);
-  const nodes = machine.folders.map(
-    (folder, index): PlannedNode => ({
-      folder,
-      async command() {
-        const { args, env, drive } = await machine.prepare(index);
-        const assignment: DriveAssignment = { drive, address: { port, isOwn: index === 0 }, borrowableFraction };
-        const sizes = sizesFor(budgets[index] as number);
-        const nodeArgs = [
-          ...smallHeapFlags(index < servingCount, sizes),
-          ...process.execArgv,
-          process.argv[1] as string,
-          "server",
-          SUPERVISED,
-          ...args,
-        ];
-        const own = {
-          CASK_MEMORY: memorySettingFor(sizes.budgetBytes, machine.config),
-          [ASSIGNMENT]: JSON.stringify(assignment),
-        };
-        const malloc = sizes.isAmple ? FEW_ARENAS : FRUGAL_MALLOC;
-        return { args: nodeArgs, env: { ...malloc, ...env, ...own } };
-      },
-    }),
-  );
+  const servingCount = affordableServingCount(budgetOf(machine.config), { nodeCount, servingCount: SERVING_MAX_COUNT });
+  const nodes = planProcesses(machine, servingCount, openDriveSockets(machine, services.log));
   const supervisor: Supervisor = new Supervisor(nodes, {
     ...services,
     restarts: true,
@@ -152,4 +130,53 @@ async function supervise(machine: OpenMachine, services: Services, isJson: boole
   } finally {
     supervisor.stop();
   }
+}
+
+function planProcesses(
+  machine: OpenMachine,
+  servingCount: number,
+  driveSockets: DriveSockets | undefined,
+): PlannedNode[] {
+  const { CASK_PORT: port } = machine.config;
+  const budgets = nodeBudgets(budgetOf(machine.config), { nodeCount: machine.folders.length, servingCount });
+  const borrowableFraction = borrowableFractionOf(machine.config, servingCount);
+  return machine.folders.map(
+    (folder, index): PlannedNode => ({
+      folder,
+      async command() {
+        const { args, env, drive } = await machine.prepare(index);
+        const address = { port, driveIndex: index, driveSockets };
+        const assignment: DriveAssignment = { drive, address, borrowableFraction };
+        const sizes = sizesFor(budgets[index] as number);
+        const nodeArgs = [
+          ...smallHeapFlags(index < servingCount, sizes),
+          ...process.execArgv,
+          process.argv[1] as string,
+          "server",
+          SUPERVISED,
+          ...args,
+        ];
+        const own = {
+          CASK_MEMORY: memorySettingFor(sizes.budgetBytes, machine.config),
+          [ASSIGNMENT]: JSON.stringify(assignment),
+        };
+        const malloc = sizes.isAmple ? FEW_ARENAS : FRUGAL_MALLOC;
+        return { args: nodeArgs, env: { ...malloc, ...env, ...own } };
+      },
+    }),
+  );
+}
+
+/** Returns undefined without TLS, or if there is no place for the sockets. Throws BAD_CONFIG if the nodes need them. */
+function openDriveSockets({ config, urls, isNamed }: OpenMachine, log: Logger): DriveSockets | undefined {
+  if (!config.CASK_SSL_KEY) return undefined;
+  const folder = makeSocketFolder();
+  if (folder) {
+    process.once("exit", () => isPrivateFolder(folder) && rmSync(folder, { recursive: true, force: true }));
+    return { folder, urls };
+  }
+  const problem = "neither /dev/shm nor /tmp can hold the sockets between the drives: set TMPDIR to a writable folder";
+  if (!isNamed) throw cannotStart(problem);
+  log.warn({}, `${problem}. Until then, the drives connect with TLS, which is slower`);
+  return undefined;
 }

@@ -69,10 +69,11 @@ export function nameFrom(text: string): string {
 function firstNodeUrl(start: LocalCommand): URL {
   const given = start.env["CASK_BASE_URL"]?.trim();
   if (given && /^https?:/.test(given) && URL.canParse(given)) return new URL(given);
-  if (given || isSet(start.env, "CASK_NEIGHBORS") || settingOf(start, "CASK_SSL_KEY")) {
+  if (given || isSet(start.env, "CASK_NEIGHBORS")) {
     throw cannotStart(
-      "with other machines or TLS, the nodes need a name: set CASK_BASE_URL to the console, such as http://machine1:9001",
+      "with other machines, the nodes need a name: set CASK_BASE_URL to the console, such as http://machine1:9001",
     );
   }
-  return new URL(`http://${localHost(settingOf(start, "CASK_HOST"))}`);
+  const scheme = settingOf(start, "CASK_SSL_KEY") ? "https" : "http";
+  return new URL(`${scheme}://${localHost(settingOf(start, "CASK_HOST"))}`);
 }

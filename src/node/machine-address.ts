@@ -3,6 +3,7 @@ import { pipeline } from "node:stream";
 import type { Clock } from "../core/async/clock.ts";
 import { SharedRun } from "../core/async/shared-run.ts";
 import { sendJson } from "../http/transfer/responses.ts";
+import type { DriveSockets } from "../peer/drive-sockets.ts";
 import { PATH } from "../peer/protocol.ts";
 import { pathOf, pathTo, routeAt } from "../protocol/routes.ts";
 import { type FirstNode, requestMetrics } from "./supervised.ts";
@@ -15,6 +16,12 @@ const FORWARD_IDLE_MS = 120_000;
 /** Routes with which an operator means one node, and not the cluster. */
 const NODE_ROUTES = ["drain", "workers", "files-found"];
 
+export interface MachineAddressOptions {
+  readonly port: number;
+  readonly driveIndex: number;
+  readonly driveSockets?: DriveSockets | undefined;
+}
+
 /**
  * The console address of a machine with several drives, as one of its nodes sees it. It is also the address of the
  * first drive's node. While that drive fails or catches up, another node stands in: it serves clients, and forwards the
@@ -22,14 +29,19 @@ const NODE_ROUTES = ["drain", "workers", "files-found"];
  */
 export class MachineAddress {
   readonly port: number;
+  readonly driveIndex: number;
   /** Whether this is the node of the first drive. */
   readonly isOwn: boolean;
+  /** Only with TLS. */
+  readonly driveSockets: DriveSockets | undefined;
   firstNode: FirstNode = null;
   private readonly gathering: SharedRun<string | null>;
 
-  constructor({ port, isOwn }: Pick<MachineAddress, "port" | "isOwn">, clock: Clock) {
+  constructor({ port, driveIndex, driveSockets }: MachineAddressOptions, clock: Clock) {
     this.port = port;
-    this.isOwn = isOwn;
+    this.driveIndex = driveIndex;
+    this.isOwn = driveIndex === 0;
+    this.driveSockets = driveSockets;
     this.gathering = new SharedRun(() => requestMetrics(process, clock, METRICS_WAIT_MS));
   }
 

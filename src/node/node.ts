@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import type { RequestListener } from "node:http";
+import type { Socket } from "node:net";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { Identity } from "../cluster/identity.ts";
@@ -37,6 +38,7 @@ import { Certificates } from "./certificates.ts";
 import { baseContext, mainPortContexts, type Parts, s3Context, statusContext } from "./contexts.ts";
 import { DeclaredBuckets } from "./declared-buckets.ts";
 import type { NodeDependencies } from "./dependencies.ts";
+import { DriveListener } from "./drive-listener.ts";
 import { buildEvents } from "./events.ts";
 import { addGauges } from "./gauges.ts";
 import { buildLossSearches } from "./loss-searches.ts";
@@ -230,7 +232,7 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
       await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
       built.objectLayer.objects.feed.stop();
       parts.blobCounter.stop();
-      await stopParts(parts, () => Promise.all(listening(servers).map((server) => server.stop())));
+      await stopParts(parts, () => stopServers(servers));
       await parts.auditFile?.stop();
     },
   };
@@ -272,7 +274,9 @@ async function start(parts: Parts, servers: Servers) {
       while ((await parts.objectLayer.replicator.rounds.step().catch(() => "idle")) === "busy");
     }
     if (createsBuckets) await declaredBuckets.step();
-    return Promise.all([main.start(), s3?.start(), cockatiel?.start()]);
+    const ports = await Promise.all([main.start(), s3?.start(), cockatiel?.start()]);
+    await servers.driveListener?.start();
+    return ports;
   });
   parts.bound.port = port;
   servers.certificates.watch(listening(servers));
@@ -289,6 +293,18 @@ type Servers = Awaited<ReturnType<typeof buildServers>>;
 
 function listening({ main, cockatiel, s3 }: Servers): HttpServer[] {
   return [main, cockatiel, s3].filter((server) => server !== undefined);
+}
+
+function stopServers(servers: Servers): Promise<unknown> {
+  servers.driveListener?.stop();
+  return Promise.all(listening(servers).map((server) => server.stop()));
+}
+
+function driveListenerOf({ machine, clock, log }: Parts, main: HttpServer): DriveListener | undefined {
+  if (!machine.address?.driveSockets) return undefined;
+  const { driveSockets, driveIndex } = machine.address;
+  const onConnection = (socket: Socket) => main.adoptPrivate(socket);
+  return new DriveListener({ folder: driveSockets.folder, driveIndex, onConnection, clock, log });
 }
 
 /** Calls `build` at the first request. Requests wait until it has resolved. */
@@ -341,20 +357,21 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   const s3Api = s3Handler(forS3);
   const heldS3Api = builtAtFirstUse(() => s3Release.promise.then(() => s3Api));
   const s3 = wrapped("s3", heldS3Api);
-  const onStop = () => dashboard.stop();
+  const main = new HttpServer({
+    ...listening,
+    port: config.CASK_PORT,
+    ...(address?.isOwn && BEHIND_SUPERVISOR),
+    handler: address?.wrap(handler, needsStandIn) ?? handler,
+    fastPath,
+    onStop: () => dashboard.stop(),
+  });
   return {
     dashboard,
     certificates,
     contexts,
     releaseS3: s3Release.resolve,
-    main: new HttpServer({
-      ...listening,
-      port: config.CASK_PORT,
-      ...(address?.isOwn && BEHIND_SUPERVISOR),
-      handler: address?.wrap(handler, needsStandIn) ?? handler,
-      fastPath,
-      onStop,
-    }),
+    main,
+    driveListener: driveListenerOf(parts, main),
     cockatiel: serve("CASK_COCKATIEL_PORT", wrapped("cockatiel", cockatielHandler)),
     s3: serve("CASK_S3_API_PORT", address?.wrapS3(s3, refusesUploads) ?? s3, config.CASK_S3_API_HOST),
   };

@@ -3,6 +3,7 @@ import { type Clock, IdleTimeout, SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
 import { late } from "../core/late.ts";
 import { KIB, PEER_ASK_TIMEOUT_MS, PEER_CONNECT_TIMEOUT_MS } from "../core/limits.ts";
+import { type DriveSockets, preferringDriveSockets } from "./drive-sockets.ts";
 import {
   errorIn,
   fieldsOf,
@@ -34,15 +35,24 @@ export class UuidConflict extends Error {
   }
 }
 
+export interface NodeClientOptions {
+  readonly nodeSecret: () => string;
+  readonly authorities: readonly string[] | undefined;
+  readonly driveSockets?: DriveSockets | undefined;
+  readonly clock?: Clock;
+}
+
 /** Requests to a base URL whose node is not known yet. */
 export class NodeClient {
   private agent: Agent | undefined;
   private isClosed = false;
   private readonly authorities: readonly string[] | undefined;
+  private readonly driveSockets: DriveSockets | undefined;
   private readonly nodeSecret: () => string;
   private readonly clock: Clock;
 
-  constructor(options: { nodeSecret: () => string; authorities: readonly string[] | undefined; clock?: Clock }) {
+  constructor(options: NodeClientOptions) {
+    this.driveSockets = options.driveSockets;
     this.nodeSecret = options.nodeSecret;
     this.clock = options.clock ?? new SystemClock();
     this.authorities = options.authorities;
@@ -96,7 +106,10 @@ export class NodeClient {
       this.agent ??= new (undici().Agent)({
         ...WITHOUT_TIMEOUTS,
         connections: 4,
-        connect: trustingConnector({ authorities: this.authorities, timeoutMs: PEER_CONNECT_TIMEOUT_MS }),
+        connect: preferringDriveSockets(
+          this.driveSockets,
+          trustingConnector({ authorities: this.authorities, timeoutMs: PEER_CONNECT_TIMEOUT_MS }),
+        ),
       });
       const answer = await wholeAnswer(this.agent, request, {
         signal: deadline.signal,

@@ -12,6 +12,7 @@ import {
   WHOLE_BLOB_MAX_BYTES,
 } from "../core/limits.ts";
 import { connectorOn } from "./connector.ts";
+import type { DriveSockets } from "./drive-sockets.ts";
 import { lenient } from "./lenient-clock.ts";
 import { tlsAdvice, WITHOUT_TIMEOUTS } from "./node-client.ts";
 import type { BlobBody } from "./peer.ts";
@@ -45,6 +46,7 @@ export interface PeerConnectionOptions {
   readonly headers: () => Readonly<Record<string, string>>;
   /** Certificates (PEM) of authorities to trust in addition to the system's. */
   readonly authorities: readonly string[] | undefined;
+  readonly driveSockets?: DriveSockets | undefined;
   readonly clock: Clock;
 }
 
@@ -116,7 +118,7 @@ export abstract class PeerConnection {
     this.pool = new (undici().Pool)(url.origin, {
       ...WITHOUT_TIMEOUTS,
       connections: 3 * PEER_REQUESTS_MAX_COUNT + PEER_DOWNLOADS_MAX_COUNT,
-      connect: connectorOn(this.timeouts, options.authorities),
+      connect: connectorOn(this.timeouts, options.authorities, options.driveSockets),
       keepAliveTimeout: 30_000,
     });
   }

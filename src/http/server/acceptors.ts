@@ -44,7 +44,8 @@ export class Acceptors {
     return free;
   }
 
-  adopt(socket: Socket): void {
+  /** With `secureConnection`, an HTTPS server reads requests from the socket without a handshake. */
+  adopt(socket: Socket, event: "connection" | "secureConnection" = "connection"): void {
     const { server, others, adopted } = this;
     if (!server.listening || adopted.size >= server.maxConnections * (others.length + 1)) {
       if (server.listening) this.onDrop(socket.remoteAddress);
@@ -56,7 +57,7 @@ export class Acceptors {
     );
     adopted.add(end);
     socket.allowHalfOpen = (server as Server & ServerOpts).allowHalfOpen === true;
-    server.emit("connection", socket);
+    server.emit(event, socket);
   }
 
   /** Resolves when all connections have ended. */

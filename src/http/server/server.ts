@@ -71,7 +71,7 @@ export class HttpServer {
     this.turns = turns;
     const handler: RequestListener = (request, response) => {
       request.url = originForm(request.url as string);
-      if (options.tls && !turns.hasWaiting(request.socket)) keepParsing(request.socket);
+      if ("encrypted" in request.socket && !turns.hasWaiting(request.socket)) keepParsing(request.socket);
       this.fastPath?.begun(request, response);
       turns.handle(request, response);
     };
@@ -117,6 +117,11 @@ export class HttpServer {
   /** Serves a connection that was accepted at another port. */
   adopt(socket: Socket): void {
     this.acceptors.adopt(socket);
+  }
+
+  /** Serves a connection without TLS, even if this server has a certificate. Nobody else must be able to use it. */
+  adoptPrivate(socket: Socket): void {
+    this.acceptors.adopt(socket, this.options.tls ? "secureConnection" : "connection");
   }
 
   /** The client sees only a closed connection, so the log has to give the reason. */
