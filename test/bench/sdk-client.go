@@ -22,6 +22,8 @@ const bucket = "bench"
 
 type Job struct {
 	Addresses []string
+	// With TLS, SSL_CERT_FILE must name the certificate.
+	Secure bool
 	// Each client repeats these in order. "fill" stores the objects that the others read.
 	Steps                     []string
 	Clients, Count, SizeBytes int
@@ -78,7 +80,7 @@ func main() {
 	latencies, begin := make([][]int64, job.Clients), time.Now()
 	var running sync.WaitGroup
 	for id := range job.Clients {
-		options := minio.Options{Creds: credentials.NewEnvMinio(), Region: "us-east-1", MaxRetries: 1}
+		options := minio.Options{Creds: credentials.NewEnvMinio(), Region: "us-east-1", MaxRetries: 1, Secure: job.Secure}
 		core, err := minio.NewCore(job.Addresses[id%len(job.Addresses)], &options)
 		check(err)
 		if id == 0 && job.Steps[0] == "fill" {

@@ -1,17 +1,16 @@
 /**
  * The rows of `npm run bench-apis` with a real SDK: 20 clients of minio-go, which signs each chunk of an upload, against
- * `cask server` and `minio server` with their defaults. `--only sdk`, `drives` or `machines` chooses one layout, and
- * `--only sdk-put10m` one row. They need Go.
+ * `cask server` and `minio server` with their defaults. `--only sdk` chooses one of `LAYOUTS`, and `--only sdk-put10m`
+ * one row. They need Go, and those with TLS need OpenSSL.
  */
 
-import { execFile, spawn, spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { Namespaces, whyNoNamespaces } from "../support/processes/namespaces.ts";
 import { until } from "../support/processes/processes.ts";
-import { sendSigned } from "../support/s3/signed-request.ts";
 import { medianOf } from "./report.ts";
 import { buildClient, MIXED_STEPS } from "./sdk-client.ts";
 import { type Server, serverOf } from "./servers.ts";
@@ -28,7 +27,21 @@ const ENV = {
   MINIO_CI_CD: "1",
 };
 
-const LAYOUTS = { sdk: "one drive", drives: "four drives", machines: "four servers in network namespaces" };
+interface Layout {
+  readonly name: string;
+  readonly where: string;
+  readonly hasFourDrives?: true;
+  readonly machineCount?: number;
+  readonly hasTls?: true;
+}
+
+const LAYOUTS: readonly Layout[] = [
+  { name: "sdk", where: "one drive" },
+  { name: "drives", where: "four drives", hasFourDrives: true },
+  { name: "machines", where: "four servers in network namespaces", machineCount: 4 },
+  { name: "drives-tls", where: "four drives with TLS", hasFourDrives: true, hasTls: true },
+  { name: "machines-tls", where: "three servers with TLS in network namespaces", machineCount: 3, hasTls: true },
+];
 const SIZES = [
   { suffix: "4k", label: "4 KiB", sizeBytes: 4_096, count: 4_000 },
   { suffix: "1m", label: "1 MiB", sizeBytes: 2 ** 20, count: 400 },
@@ -44,25 +57,41 @@ const WORKS = {
 type Size = (typeof SIZES)[number];
 
 const home = mkdtempSync(join(tmpdir(), "cask-bench-"));
+const certificates = join(home, "certs");
 let client: string | undefined;
+
+/** Makes one self-signed certificate for all servers, which they and the client trust. */
+function makeCertificate(addresses: readonly string[]): void {
+  mkdirSync(join(certificates, "CAs"), { recursive: true });
+  const names = `subjectAltName=${addresses.map((address) => `IP:${address}`).join()}`;
+  const request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=bench -keyout private.key -out public.crt".split(" ");
+  execFileSync("openssl", [...request, "-addext", names], { cwd: certificates, stdio: "ignore" });
+  copyFileSync(join(certificates, "public.crt"), join(certificates, "CAs/public.crt"));
+}
+
+function addressesOf(hosts: Namespaces | undefined): string[] {
+  return hosts?.names.map((_, i) => hosts.address(i)) ?? ["127.0.0.1"];
+}
 
 function start(
   name: string,
   command: string[],
-  layout: string,
+  layout: Layout,
   folder: string,
   port: number,
   hosts?: Namespaces,
 ): Server[] {
-  const addresses = hosts?.names.map((_, i) => hosts.address(i)) ?? ["127.0.0.1"];
+  const addresses = addressesOf(hosts);
+  const scheme = layout.hasTls ? "https" : "http";
   const drives = hosts
-    ? addresses.map((address, i) => `http://${address}:${port}${folder}/${port}-${i}`)
-    : [`${folder}/${port}${layout === "drives" ? "-{1...4}" : ""}`];
+    ? addresses.map((address, i) => `${scheme}://${address}:${port}${folder}/${port}-${i}`)
+    : [`${folder}/${port}${layout.hasFourDrives ? "-{1...4}" : ""}`];
   return addresses.map((address, i) => {
     const flags = [`--address=${address}:${port}`, `--console-address=${address}:${port + 1}`];
+    if (layout.hasTls) flags.push(`--certs-dir=${certificates}`);
     const [program = "", ...line] = [...(hosts?.prefix(i) ?? []), ...command, "server", ...drives, ...flags];
     const env = { ...ENV, HOME: folder, ...(hosts && { CASK_GOSSIP_PORT: String(port + 5) }) };
-    return serverOf(name, `http://${address}:${port}`, spawn(program, line, { env, stdio: "ignore" }));
+    return serverOf(name, `${scheme}://${address}:${port}`, spawn(program, line, { env, stdio: "ignore" }));
   });
 }
 
@@ -92,11 +121,13 @@ async function load(
     seconds: wanted,
     clients: CLIENTS_COUNT,
     addresses: servers.map(({ url }) => new URL(url).host),
+    secure: servers[0]?.url.startsWith("https:"),
   };
   const mainThreadNs = () => Number.parseInt(readFileSync(`/proc/${servers[0]?.pids[0]}/schedstat`, "utf8"), 10);
   const mainThreadBeforeNs = mainThreadNs();
   const before = cpuSeconds(pidsOf(servers));
-  const { stdout } = await promisify(execFile)(client, [JSON.stringify(job)], { env: ENV, maxBuffer: 2 ** 28 });
+  const env = { ...ENV, SSL_CERT_FILE: join(certificates, "public.crt") };
+  const { stdout } = await promisify(execFile)(client, [JSON.stringify(job)], { env, maxBuffer: 2 ** 28 });
   const { seconds, us } = JSON.parse(stdout);
   const sorted = Float64Array.from(us ?? []).sort();
   const [p50Us = 0, p99Us = 0, p999Us = 0] = [0.5, 0.99, 0.999].map(
@@ -118,19 +149,21 @@ function printCeiling(cask: readonly Round[] = [], minio: readonly Round[] = [])
   console.log(`computed ceiling: cask's main thread equals ${cores.toFixed(1)} cores of MinIO`);
 }
 
-async function measure(layout: string, where: string, size: Size): Promise<void> {
+async function measure(layout: Layout, size: Size): Promise<void> {
+  const { where, machineCount } = layout;
   const rows = Object.entries(WORKS)
     .map(([work, steps]) => ({
-      name: `${layout}-${work}${size.suffix}`,
+      name: `${layout.name}-${work}${size.suffix}`,
       what: `${work} ${size.label}, ${where}`,
       connections: CLIENTS_COUNT,
       steps,
     }))
-    .filter((row) => isChosen(row) || isChosen({ ...row, name: layout }));
+    .filter((row) => isChosen(row) || isChosen({ ...row, name: layout.name }));
   if (rows.length === 0) return;
-  const obstacle = layout === "machines" && whyNoNamespaces();
+  const obstacle = machineCount && whyNoNamespaces();
   if (obstacle) return console.log(`${where} are skipped: ${obstacle}`);
-  const hosts = layout === "machines" ? Namespaces.make(4) : undefined;
+  const hosts = machineCount ? Namespaces.make(machineCount) : undefined;
+  if (layout.hasTls) makeCertificate(addressesOf(hosts));
   const folder = mkdtempSync(join(home, "data-"));
   const programs = buildsIn(folder).map(({ name, main }) => ({
     name,
@@ -144,7 +177,7 @@ async function measure(layout: string, where: string, size: Size): Promise<void>
   try {
     for (const { name, servers } of sides) {
       await until(`${name} accepts objects`, async () => {
-        await sendSigned(servers[0]?.url ?? "", { method: "PUT", path: "/bench" }, KEY);
+        await load(servers, ["fill"], { sizeBytes: 1, count: 1 }).catch(() => undefined); // creates the bucket
         return Boolean(await load(servers, ["fill"], { sizeBytes: 1, count: CLIENTS_COUNT }));
       });
     }
@@ -155,7 +188,7 @@ async function measure(layout: string, where: string, size: Size): Promise<void>
         row,
         sides.map(({ name, servers }) => ({ name, turn: (seconds) => load(servers, row.steps, size, seconds) })),
       );
-      if (layout === "sdk" && sides.at(-1)?.name === "MinIO") printCeiling(rounds[0], rounds.at(-1));
+      if (layout.name === "sdk" && sides.at(-1)?.name === "MinIO") printCeiling(rounds[0], rounds.at(-1));
     }
     console.log(
       `\nmemory at the start: ${idle.join(", ")}; peak: ${sides.map(({ servers }) => memoryOf(servers, "VmHWM")).join(", ")}`,
@@ -170,8 +203,7 @@ async function measure(layout: string, where: string, size: Size): Promise<void>
 try {
   if (spawnSync("go", ["version"]).status !== 0)
     console.log("the rows with a real SDK are skipped: Go is not installed");
-  else
-    for (const [layout, where] of Object.entries(LAYOUTS)) for (const size of SIZES) await measure(layout, where, size);
+  else for (const layout of LAYOUTS) for (const size of SIZES) await measure(layout, size);
 } finally {
   rmSync(home, { recursive: true, force: true });
 }
