@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import * as http from "node:http";
 import * as https from "node:https";
-import { connect, Server } from "node:net";
+import { type AddressInfo, connect, Server } from "node:net";
 import * as tls from "node:tls";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { MIB, STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
@@ -283,6 +283,22 @@ if (process.platform !== "linux") console.log("server: several accept queues are
     expect(queues[0]).toMatchObject({ requestTimeout: 0, connectionsCheckingInterval: 5_000 });
   },
 );
+
+test("a server with a certificate serves a private connection without TLS", async () => {
+  const handler: RequestListener = (_request, response) => response.end("served");
+  const options = { handler, host: AT.host, port: 0, headTimeoutMs: 30_000, clock: new SystemClock() };
+  const server = new HttpServer({ log: silentLogger(), ...options, tls: selfSigned() });
+  const entrance = new Server((socket) => server.adoptPrivate(socket));
+  await server.start();
+  await once(entrance.listen(0, AT.host), "listening");
+  try {
+    const response = await fetch(`http://${AT.host}:${(entrance.address() as AddressInfo).port}/`);
+    expect(await response.text()).toBe("served");
+  } finally {
+    entrance.close();
+    await server.stop();
+  }
+});
 
 test("over TLS, an upload may arrive before the last response has drained", async () => {
   const handler: RequestListener = async (req, res) => {
