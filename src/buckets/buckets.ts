@@ -13,6 +13,7 @@ import {
   type ObjectVersion,
   type Rule,
 } from "../metadata/object-version.ts";
+import { SETTINGS_CHANGES } from "../metadata/store/bucket-deletions.ts";
 import { fencedOff } from "../metadata/store/bucket-fence.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";
 import { EVENT_RULES } from "../metadata/store/events/queues.ts";
@@ -198,6 +199,8 @@ export class Buckets {
         this.deleted.add(batch, bucket, settings, readers, !settings.corrupt.includes(POLICY));
         this.implicit.remove(batch, bucket);
         for (const kind of [...OF_EXISTING, ...MIRRORED]) batch.delete(kind, bucket);
+        // Otherwise a change from a time when the clocks were ahead would look later than this deletion.
+        batch.delete(SETTINGS_CHANGES, bucket);
       });
     });
   }

@@ -229,6 +229,19 @@ test("a setting that has lost to the deletion leaves a new bucket alone, althoug
   expect(effectsAt(b)).toEqual([]);
 });
 
+test("a deletion ends the settings that were made while the clocks were ahead", async () => {
+  const { a, clock, reunite, finish } = await openBucket();
+  const wallMs = clock.wallMs.bind(clock);
+  const wrongClock = jest.spyOn(clock, "wallMs").mockImplementation(() => wallMs() + 600_000);
+  await finish(a.objects.bucketRequests.set("docs", { isEncrypted: true }));
+  wrongClock.mockRestore();
+  await clock.advance(1_000);
+  await finish(a.objects.bucketRequests.remove("docs"));
+  await reunite();
+  await finish(a.objects.bucketRequests.create("docs", {}));
+  expect(settingsAt(a).objectLock).toBeUndefined();
+});
+
 describe("before a late deletion arrives", () => {
   test.each([
     ["policy", policyOf(deny("DeleteObject", "docs/*")), ["Deny", "Deny"]],

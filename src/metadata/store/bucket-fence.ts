@@ -9,7 +9,7 @@ import { collection } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { deletionsOf, hasMissedDeletion, SETTINGS_CHANGES } from "./bucket-deletions.ts";
 import { DIFFERENCE_MAX_MS } from "./cluster-clock.ts";
-import { detailsOf } from "./codec.ts";
+import { detailsOf, isMarkerRow } from "./codec.ts";
 import { after } from "./lists.ts";
 import { timeOfId } from "./order.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
@@ -54,8 +54,9 @@ export function isFencedOff(db: SqliteFile, upload: Pick<NewVersion, "bucket" | 
  * Like `isFencedOff`, for the record that comes with each change of a bucket's settings. The caller has looked at the
  * fence already. But its cached settings may be older than the database, and a deletion may arrive before its write.
  */
-export function isChangeFencedOff(db: SqliteFile, { name, details }: Pick<NewVersion, "name" | "details">): boolean {
-  if (!name.startsWith(SETTINGS_CHANGES.prefix)) return false;
+export function isChangeFencedOff(db: SqliteFile, { name, sizeBytes, details }: NewVersion): boolean {
+  // A delete marker comes from the deletion itself.
+  if (!name.startsWith(SETTINGS_CHANGES.prefix) || isMarkerRow({ size: sizeBytes })) return false;
   const bucket = name.slice(SETTINGS_CHANGES.prefix.length);
   if (standingFences(db, bucket, db.nowMs).length > 0) return true;
   const { follows } = detailsOf(details).metadata;
