@@ -39,17 +39,20 @@ export class AccessLimit {
   readonly access: SavedAccess;
   /** False if the later state can't be read. It then counts as one that grants nothing. */
   readonly isKnown: boolean;
+  /** The options of `cask restore` that choose the later state, if it is known. */
+  readonly options: string | undefined;
   private readonly objects: ListingCursor<LaterAcls> | undefined;
 
-  private constructor(access: SavedAccess, objects?: ListingCursor<LaterAcls>) {
+  private constructor(access: SavedAccess, objects?: ListingCursor<LaterAcls>, options?: string) {
+    this.options = options;
     this.access = access;
     this.objects = objects;
     this.isKnown = objects !== undefined;
   }
 
   /** The lines must be readable twice. */
-  static async of(later: AsyncIterable<Saved>): Promise<AccessLimit> {
-    return new AccessLimit(await readSavedAccess(later), new ListingCursor(aclsIn(later)));
+  static async of(later: AsyncIterable<Saved>, options: string): Promise<AccessLimit> {
+    return new AccessLimit(await readSavedAccess(later), new ListingCursor(aclsIn(later)), options);
   }
 
   static async unknown(): Promise<AccessLimit> {

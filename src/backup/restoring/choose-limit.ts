@@ -22,7 +22,7 @@ export async function chooseLimit(run: RestoreRun, question: LimitQuestion): Pro
 
   const later = await readLaterState({ cask, target }, question.found, (lines) => question.lists.copy(lines));
   if (later.state === "none") return undefined;
-  if (later.state === "read") return AccessLimit.of(later.lines);
+  if (later.state === "read") return AccessLimit.of(later.lines, later.options);
   const text =
     `the newest saved state can't be read, and may have taken access away: ${later.damage}. ` +
     `So no access key, policy or public access returns; ${ROLLBACK_OPTION} restores them`;

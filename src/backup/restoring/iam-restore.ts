@@ -42,9 +42,10 @@ export class IamRestore {
     const { saved, cluster, limit } = this.states;
     const needed = await this.laterPolicyForWebIdentities();
     if (needed !== undefined) {
+      const options = limit?.options ? `--keys ${limit.options}` : "--keys";
       const reason =
         `OIDC identities could gain access without the policy ${needed}, which was added or changed later. ` +
-        `Restore the newest state first, with --keys, or add ${ROLLBACK_OPTION}`;
+        `Restore the newest state first, with ${options}, or add ${ROLLBACK_OPTION}`;
       if (this.run.options.keys) throw new CaskError("BAD_REQUEST", `nothing was restored, because ${reason}`);
       return this.run.note(`left out the access keys and policies, because ${reason}`);
     }

@@ -8,7 +8,7 @@ import { hasData, type SavedData, type SavedObject, type SavedVersion } from "..
 import type { ListedObject } from "../listing.ts";
 import type { AccessGuard } from "./access-guard.ts";
 import { type AclLimit, stricterAcl, type VersionRole } from "./access-limit.ts";
-import { hasSameBytes, hasSameContent } from "./comparison.ts";
+import { hasSameContent } from "./comparison.ts";
 import { ROLLBACK_OPTION } from "./restore-options.ts";
 import type { Outcome, RestoreRun } from "./restore-run.ts";
 import { PresentVersions } from "./versions.ts";
@@ -90,9 +90,7 @@ export class ObjectAccess {
     const outcomes: Outcome[] = [];
     for (const saved of lines) {
       if (!hasData(saved)) continue;
-      // Without versioning, or as a new version, a restored object gets another id. So does one that somebody has
-      // copied onto itself, which is a way to change its ACL.
-      const isCopied = saved.kind === "current" && this.current !== null && holdsData(this.current, saved);
+      const isCopied = saved.kind === "current" && this.currentTakesAclOf(saved, lines);
       const copies = [this.present.find(saved), isCopied ? this.current : undefined];
       for (const [index, copy] of copies.entries()) {
         const isRepeated = index > 0 && copy?.id === copies[0]?.id;
@@ -100,6 +98,19 @@ export class ObjectAccess {
       }
     }
     return outcomes;
+  }
+
+  /**
+   * Without versioning, or as a new version, a restored object gets another id, so it is recognized by its content. An
+   * object that was replaced later may hold the saved data too, because a copy onto itself is a way to change an ACL.
+   * With encryption or parts, no hash shows that. So it takes the saved ACL if that is stricter, whatever it holds.
+   */
+  private currentTakesAclOf(saved: SavedObject, lines: readonly SavedVersion[]): boolean {
+    const { current } = this;
+    if (!current) return false;
+    if (hasSameContent(saved, current)) return true;
+    const hasOwnSavedAcl = lines.some((line) => hasData(line) && this.present.find(line)?.id === current.id);
+    return !hasOwnSavedAcl && stricterAcl(saved.file.acl, current.details.acl) !== current.details.acl;
   }
 
   private async setSavedAcl({ file }: SavedData, copy: ListedObject): Promise<Outcome[]> {
@@ -126,8 +137,4 @@ export class ObjectAccess {
     if (acl !== "public-read" || !run.isFirstMention("public ACL", bucket)) return;
     run.note(`${bucket}: objects such as ${name} ${run.isDry ? "would return" : "return"} with the ACL public-read`);
   }
-}
-
-function holdsData(object: ListedObject, saved: SavedObject): boolean {
-  return hasSameContent(saved, object) || hasSameBytes(saved, object);
 }

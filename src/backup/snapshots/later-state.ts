@@ -3,12 +3,13 @@
 import type { Cask } from "../../client/cask-on-node.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { newestIntactChain } from "../changes/chain.ts";
-import { listAllChanges } from "../changes/change-file.ts";
+import { CHANGES, listAllChanges } from "../changes/change-file.ts";
 import { findRollback } from "../changes/rollback.ts";
 import { readState } from "../changes/saved-state.ts";
 import type { Saved } from "../lines.ts";
 import { listSnapshots } from "../snapshot.ts";
 import type { Target } from "../target.ts";
+import { optionsOf } from "../timeline/timeline.ts";
 import { hasGeneratedName, snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf, lastAdditionTo, laterThan } from "./choice.ts";
 import { candidatesFor, changesFor, type FoundSnapshot } from "./find-snapshot.ts";
@@ -17,7 +18,8 @@ import { lastAcceptedNumber, sinceAccepted } from "./losses.ts";
 export type LaterState<T> =
   /** The restored state is the newest one, or the cluster has all that follow it. */
   | { readonly state: "none" }
-  | { readonly state: "read"; readonly lines: T }
+  /** `options` are those of `cask restore` that choose it. */
+  | { readonly state: "read"; readonly lines: T; readonly options: string }
   | { readonly state: "unknown"; readonly damage: string };
 
 interface Connections {
@@ -40,13 +42,17 @@ export async function readLaterState<T>(
   const unreadable = laterThan(newest, all).findLast((entry) => entry.error && hasGeneratedName(entry));
   if (unreadable) return { state: "unknown", damage: messageOf(unreadable.error) };
   const deleted = await findDeletedSnapshot(target, newest);
-  if (deleted) return { state: "unknown", damage: `the snapshot ${deleted} is missing, but its change files exist` };
+  if (deleted) {
+    const advice = `if you have deleted it on purpose, delete ${CHANGES}${deleted}/ too`;
+    return { state: "unknown", damage: `the snapshot ${deleted} is missing, but its change files exist (${advice})` };
+  }
   const damaged: string[] = [];
   const chain = await newestIntactChain(target, changesFor(newest, all), (problem) => damaged.push(problem));
   if (damaged[0] !== undefined) return { state: "unknown", damage: damaged[0] };
   if (newest.name === found.name && chain.at(-1)?.name === found.state.chain.at(-1)?.name) return { state: "none" };
   try {
-    return { state: "read", lines: await read(readState(target, { snapshot: newest.name, chain })) };
+    const options = optionsOf({ snapshot: newest.name, at: changesUntilOf(newest) });
+    return { state: "read", options, lines: await read(readState(target, { snapshot: newest.name, chain })) };
   } catch (error) {
     if (!hasCode(error, "CORRUPT") && !hasCode(error, "NOT_FOUND")) throw error;
     return { state: "unknown", damage: messageOf(error) };
