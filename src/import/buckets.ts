@@ -5,6 +5,7 @@ import { formatCount } from "../core/format.ts";
 import { START_AFRESH, SWITCHED } from "../objects/imports/imported-buckets.ts";
 import { OTHER_ACCESS } from "../objects/imports/imported-versions.ts";
 import { accessDigestOf } from "../objects/imports/settings.ts";
+import type { AnswerTo } from "../protocol/import.ts";
 import { addressRuleNotes } from "../takeover/address-rules.ts";
 import type { Provided } from "../takeover/buckets.ts";
 import type { CopiedBucket } from "./comparison.ts";
@@ -20,17 +21,8 @@ const OUTDATED_KEYS =
   "clients have changed the bucket in cask, where users may have more permissions than in the source";
 
 export async function importBucket(run: Run, name: string): Promise<CopiedBucket> {
-  const { source, cask, isDryRun, problems } = run;
-  const bucket = await readBucket(source, name, providedBy(run), problems);
-  const { isClaimed, settings: present } = await cask.ask({
-    action: "openBucket",
-    bucket: name,
-    source: source.id,
-    formerSource: await formerSourceOf(run, bucket),
-    settings: bucket.settings,
-    startsAfresh: run.afresh.has(name),
-    isDryRun,
-  });
+  const bucket = await readBucket(run.source, name, providedBy(run), run.problems);
+  const { isClaimed, settings: present } = await openBucket(run, bucket);
   for (const note of addressRuleNotes([bucket])) run.print(`Note: ${note}`);
   run.totals.buckets++;
 
@@ -47,6 +39,19 @@ export async function importBucket(run: Run, name: string): Promise<CopiedBucket
   } finally {
     inventory.close();
   }
+}
+
+/** Claims the bucket in cask, and creates it, unless an earlier run has. */
+export async function openBucket(run: Run, bucket: SourceBucket): Promise<AnswerTo<"openBucket">> {
+  return run.cask.ask({
+    action: "openBucket",
+    bucket: bucket.name,
+    source: run.source.id,
+    formerSource: await formerSourceOf(run, bucket),
+    settings: bucket.settings,
+    startsAfresh: run.afresh.has(bucket.name),
+    isDryRun: run.isDryRun,
+  });
 }
 
 /** Makes a bucket that no client has changed equal to the source's. */
@@ -104,17 +109,7 @@ export async function bringBucketDeletion(run: Run, bucket: string): Promise<voi
   });
 }
 
-/** For a named bucket that the source does not have. If it is deleted in cask too, it no longer counts as switched. */
-export async function forgetBucket(
-  { source, cask, destination, afresh, isDryRun }: Run,
-  bucket: string,
-): Promise<void> {
-  const isOwn = destination.claimedBuckets.some((claimed) => claimed.name === bucket && claimed.source === source.id);
-  if (!isOwn || !afresh.has(bucket)) throw new Error("the source has no such bucket");
-  if (!isDryRun) await cask.ask({ action: "forgetBucket", bucket });
-}
-
-function providedBy({ destination: { masterKeys, webhooks } }: Run): Provided {
+export function providedBy({ destination: { masterKeys, webhooks } }: Run): Provided {
   return {
     hasMasterKey: (nameOrId) => (nameOrId === undefined ? masterKeys.length > 0 : masterKeys.includes(nameOrId)),
     webhooks,

@@ -7,14 +7,17 @@
  */
 
 import { dueForCurrent } from "../buckets/lifecycle-rules.ts";
+import { forEachOf } from "../core/async/concurrently.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import type { ClaimedBucket } from "../objects/imports/imported-buckets.ts";
+import type { Attributes } from "../protocol/import.ts";
+import { ignoreRefusal } from "./destination.ts";
 import { type Difference, ListingPair } from "./listing-pair.ts";
 import type { Run } from "./run.ts";
 import { ABSENT_KEY, answerToAnonymous, dependsOnSender } from "./source/anonymous.ts";
-import { isAbsent } from "./source/connection.ts";
-import { listCurrentObjects } from "./source/listing.ts";
+import { hasStatus, isAbsent } from "./source/connection.ts";
+import { listCurrentObjects, unquoted } from "./source/listing.ts";
 import { listBuckets } from "./source/server.ts";
 import type { SourceBucket } from "./source/settings.ts";
 import { readTags } from "./source/version.ts";
@@ -23,9 +26,13 @@ import { readTags } from "./source/version.ts";
 const SHOWN_MAX_COUNT = 20;
 /** So many objects of each bucket are requested without an access key. */
 const PROBES_MAX_COUNT = 32;
+const HEAD_REQUESTS_COUNT = 8;
 
 const NOT_PUBLIC =
   "but not in cask. Give the bucket a policy that says so: in the source before the last run, or in cask after it";
+
+const EXPIRED_IN_SOURCE =
+  "it has expired in the source, but cask still has it. Don't copy it: another run with --delete removes it";
 
 export interface CopiedBucket extends SourceBucket {
   readonly isSwitched: boolean;
@@ -57,6 +64,7 @@ export async function compareBucket(run: Run, bucket: CopiedBucket): Promise<voi
   const pair = new ListingPair();
   try {
     const [hasPolicy] = await bothOf(readCask(run, bucket, pair), readSource(run, bucket, pair));
+    await settleAmbiguous(run, bucket, pair);
     await compareObjects(run, bucket, pair);
     await compareDownloads(run, bucket, pair);
     if (!hasPolicy && bucket.settings.policy === null) await compareUnpublished(run, bucket);
@@ -90,6 +98,28 @@ async function readCask({ cask }: Run, bucket: CopiedBucket, pair: ListingPair):
   }
 }
 
+/**
+ * While versioning is suspended, SeaweedFS lists an overwritten object from before versioning beside its successor.
+ * What it serves to an application decides. If it serves none, the entries stay, and are a difference.
+ */
+function settleAmbiguous({ source }: Run, bucket: CopiedBucket, pair: ListingPair): Promise<void> {
+  return forEachOf(pair.ambiguousInSource(), HEAD_REQUESTS_COUNT, async (name) => {
+    const request = {
+      method: "HEAD",
+      path: `${bucket.name}/${name}`,
+      headers: { "accept-encoding": "identity" },
+    } as const;
+    try {
+      const { headers } = await source.connection.read(request);
+      const sizeBytes = Number(headers["content-length"]);
+      const modifiedMs = Date.parse(headers["last-modified"] ?? "") || 0;
+      if (!Number.isNaN(sizeBytes)) pair.settle({ name, sizeBytes, etag: unquoted(headers.etag), modifiedMs });
+    } catch (error) {
+      if (!hasStatus(error, 400, 403, 404)) throw error;
+    }
+  });
+}
+
 async function compareObjects(run: Run, bucket: CopiedBucket, pair: ListingPair): Promise<void> {
   let count = 0;
   const add = (name: string, what: string) => {
@@ -103,20 +133,50 @@ async function compareObjects(run: Run, bucket: CopiedBucket, pair: ListingPair)
     }
     // Once there are many differences, it is not worth a request for each to count them exactly.
     const isDeleted = count < SHOWN_MAX_COUNT && (await isBelowDeleteMarker(run, bucket, object));
-    if (!isDeleted && !(await isOverdue(run, bucket, object))) add(object.name, "only the source lists it");
+    const difference = isDeleted ? undefined : await describeOnlyInSource(run, bucket, object);
+    if (difference !== undefined) add(object.name, difference);
   }
   // Clients add their own objects to a switched bucket. The copy has named the imported ones that the source has
   // deleted.
-  if (!bucket.isSwitched) for (const name of pair.onlyInCask()) add(name, "only cask lists it");
+  for (const name of bucket.isSwitched ? [] : pair.onlyInCask()) {
+    const hasExpired = count < SHOWN_MAX_COUNT && (await isOverdueInCask(run, bucket, name));
+    add(name, hasExpired ? EXPIRED_IN_SOURCE : "only cask lists it");
+  }
   if (count > SHOWN_MAX_COUNT)
     run.print(`Differs: the bucket ${bucket.name}: ${formatCount(count - SHOWN_MAX_COUNT, "more object")}`);
 }
 
-/** Servers take their time to delete what has expired, whereas cask hides it at once. */
-async function isOverdue({ source, clock }: Run, bucket: CopiedBucket, object: Difference): Promise<boolean> {
-  const rules = bucket.settings.lifecycle?.rules ?? [];
-  const tags = rules.some((rule) => rule.tags?.length) ? await readTags(source, bucket, object.name) : undefined;
-  const due = dueForCurrent(rules, { ...object, details: { tags } }, object.modifiedMs);
+/** Resolves with undefined for an object that has expired, which cask may delete sooner than the source does. */
+async function describeOnlyInSource(run: Run, bucket: CopiedBucket, object: Difference): Promise<string | undefined> {
+  const needsTags = bucket.settings.lifecycle?.rules.some((rule) => rule.tags?.length);
+  try {
+    const tags = needsTags ? await readTags(run.source, bucket, object.name) : undefined;
+    return isOverdue(run, bucket, object, tags) ? undefined : "only the source lists it";
+  } catch (error) {
+    if (!isAbsent(error)) throw error;
+    return "the source has listed it, but no longer finds it. It may just have expired there";
+  }
+}
+
+async function isOverdueInCask(run: Run, bucket: CopiedBucket, name: string): Promise<boolean> {
+  if (!bucket.settings.lifecycle) return false;
+  const lookUp = run.cask.ask({ action: "lookUp", bucket: bucket.name, names: [name] });
+  const versions = (await lookUp.catch(ignoreRefusal))?.objects[0] ?? [];
+  const [current] = versions.filter(({ endedBy }) => endedBy === undefined).sort((a, b) => b.modifiedMs - a.modifiedMs);
+  return current !== undefined && isOverdue(run, bucket, current, current.attributes.tags);
+}
+
+function isOverdue(
+  { clock }: Run,
+  bucket: CopiedBucket,
+  object: Omit<Difference, "isInCask">,
+  tags: Attributes["tags"],
+): boolean {
+  const due = dueForCurrent(
+    bucket.settings.lifecycle?.rules ?? [],
+    { ...object, details: { tags } },
+    object.modifiedMs,
+  );
   return due !== null && due.atMs <= clock.wallMs();
 }
 

@@ -9,9 +9,10 @@ import { SystemRandom } from "../core/random.ts";
 import type { ClaimedBucket } from "../objects/imports/imported-buckets.ts";
 import { PROTOCOL_VERSION } from "../protocol/import.ts";
 import { VERSION_OVERHEAD_BYTES } from "../takeover/survey.ts";
-import { bringBucketDeletion, forgetBucket, importBucket } from "./buckets.ts";
+import { bringBucketDeletion, importBucket } from "./buckets.ts";
 import { type CopiedBucket, compareBucket, compareBucketNames } from "./comparison.ts";
 import { isRefusal } from "./destination.ts";
+import { NO_SUCH_BUCKET, startAfresh } from "./fresh-starts.ts";
 import { isOfSource, mayBeOfSource, provenIdOf } from "./identity.ts";
 import type { Run } from "./run.ts";
 import { hasStatus, type SourceConnection } from "./source/connection.ts";
@@ -40,11 +41,15 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
   if (isCopyOfSource(run) && buckets.length === 0)
     throw new CaskError("PRECONDITION_FAILED", `${DELETIONS_UNKNOWN}. Name the buckets that you want to import`);
 
-  // Permissions come first, so that none that was withdrawn applies to new objects.
+  if (source.isMinio) await adoptMinioBehaviour(run);
+  const { started, finished } = await startAfresh(run);
+  run = { ...run, switches: run.switches.without(started) };
+
+  // Permissions come before objects, so that none that was withdrawn applies to new ones.
   if (source.isMinio) {
-    await adoptMinioBehaviour(run);
     const refusal = refusalOfUsers(run);
     if (refusal !== undefined) run.problems.add("all users, service accounts and policies", refusal);
+    else await noteUnfrozenUsers(run, started);
     const currentKeys = refusal === undefined ? await importUsers(run) : new Set<string>();
     run = { ...run, hasOutdatedKeys: destination.imported.keys.some((name) => !currentKeys.has(name)) };
     run.print('Note: unfinished uploads, temporary credentials and the settings of "mc admin config" are not imported');
@@ -53,7 +58,7 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
     run.print("Note: unfinished uploads are not imported");
   }
 
-  const copied = await importBuckets(run, buckets);
+  const copied = await importBuckets(run, buckets, finished);
   if (run.isDryRun) checkSpace(run);
   else for (const bucket of copied) await compareBucket(run, bucket);
 
@@ -88,21 +93,26 @@ async function begin(
   const namesOf = (isWanted: (claimed: ClaimedBucket) => boolean) =>
     destination.claimedBuckets.filter(isWanted).map(({ name }) => name);
   const afresh = new Set(namesOf(({ name, canStartAfresh }) => canStartAfresh && named.includes(name)));
-  const ownBuckets = namesOf((claimed) => isOfSource(claimed, source) && !afresh.has(claimed.name));
+  const ownBuckets = namesOf((claimed) => isOfSource(claimed, source));
   const switches = new Switches(cask, ownBuckets, isDryRun);
   return { ...options, source, destination, switches, afresh, hasOutdatedKeys: false };
 }
 
 /** Resolves with the buckets that were not left out. `named`: those that the operator has named. Empty: all. */
-async function importBuckets(run: Run, named: readonly string[]): Promise<CopiedBucket[]> {
+async function importBuckets(
+  run: Run,
+  named: readonly string[],
+  finished: ReadonlySet<string>,
+): Promise<CopiedBucket[]> {
   const copied: CopiedBucket[] = [];
   const { source, destination } = run;
   const imported = new Set(destination.imported.buckets);
   for (const name of new Set(named.length > 0 ? named : [...source.buckets.keys(), ...imported])) {
+    if (finished.has(name)) continue;
     try {
       if (source.buckets.has(name) || !(await isBucketAbsent(source, name))) copied.push(await importBucket(run, name));
       else if (imported.has(name)) await bringBucketDeletion(run, name);
-      else await forgetBucket(run, name);
+      else throw new Error(NO_SUCH_BUCKET);
     } catch (error) {
       if (error instanceof CaskError && !isRefusal(error)) throw error;
       run.problems.add(`the bucket ${name}`, error);
@@ -124,6 +134,19 @@ function nameUnlistedBuckets({ source, problems, print }: Run, claims: readonly 
   const shown = ofOthers.length > SHOWN_NAMES_MAX_COUNT ? [...ofOthers.slice(0, SHOWN_NAMES_MAX_COUNT), "…"] : ofOthers;
   print(
     `Note: cask keeps ${formatCount(ofOthers.length, "bucket")} from other addresses or access keys: ${shown.join(", ")}`,
+  );
+}
+
+/** A deleted bucket counts as switched, so its fresh start may be what lets the source overwrite and delete users. */
+async function noteUnfrozenUsers(run: Run, started: ReadonlySet<string>): Promise<void> {
+  const { source, destination, switches } = run;
+  const wasFrozen = destination.claimedBuckets.some(
+    (claimed) => started.has(claimed.name) && isOfSource(claimed, source),
+  );
+  if (!wasFrozen || (await switches.includesAny())) return;
+  const follow = run.isDryRun ? "would follow" : "follow";
+  run.print(
+    `Note: no other bucket of this source is switched, so imported users and policies ${follow} the source again`,
   );
 }
 

@@ -5,7 +5,9 @@ export interface Difference extends Pick<CurrentObject, "name" | "sizeBytes" | "
   readonly isInCask: boolean;
 }
 
-/** A source may list a key twice. Equal entries count once, and of two others, at least one is a difference. */
+type SourceEntry = Omit<VersionIdentity, "versionId">;
+
+/** A source may list a key twice. Equal entries count once. Of two others, one differs until `settle` drops it. */
 const SCHEMA = `
   PRAGMA journal_mode = OFF;
   PRAGMA cache_size = -16000;
@@ -34,7 +36,7 @@ export class ListingPair {
     this.insertOfCask = this.db.prepare("INSERT OR REPLACE INTO cask VALUES (?, ?, ?, ?, ?, ?)");
   }
 
-  addOfSource({ name, sizeBytes, etag, modifiedMs }: VersionIdentity): void {
+  addOfSource({ name, sizeBytes, etag, modifiedMs }: SourceEntry): void {
     this.insertOfSource.run(name, sizeBytes, etag, modifiedMs);
   }
 
@@ -43,10 +45,23 @@ export class ListingPair {
     this.insertOfCask.run(name, sizeBytes, etag, modifiedMs, Number(isPublic), folder);
   }
 
+  /** The keys of cask's objects that the source has listed several times, with different content. */
+  ambiguousInSource(): string[] {
+    const statement = this.db.prepare(`SELECT name FROM source JOIN cask USING (name)
+      GROUP BY name HAVING count(*) > 1`);
+    return statement.all().map(({ name }) => String(name));
+  }
+
+  /** Replaces the source's entries for a key with the object that it serves. */
+  settle(served: SourceEntry): void {
+    this.db.prepare("DELETE FROM source WHERE name = ?").run(served.name);
+    this.addOfSource(served);
+  }
+
   /** The objects of the source that cask lacks, or has with other content. */
   *unmatchedInSource(): Generator<Difference> {
     const statement = this.db.prepare(`SELECT name, source.sizeBytes, source.modifiedMs, cask.etag
-      FROM source LEFT JOIN cask USING (name) WHERE cask.etag IS NULL OR NOT (${HAS_SAME_CONTENT})`);
+      FROM source LEFT JOIN cask USING (name) WHERE cask.etag IS NULL OR NOT (${HAS_SAME_CONTENT}) GROUP BY name`);
     for (const { name, sizeBytes, modifiedMs, etag } of statement.iterate())
       yield {
         name: String(name),

@@ -17,6 +17,8 @@ const REFUSED =
   "the source refuses anonymous clients despite it. Objects that it refuses may have been given the ACL private in cask. To publish them, make the source serve them, and repeat the import";
 const UNTESTED =
   "the source was not seen to serve anonymous clients. If the bucket is meant to be public, set it in cask after the last run";
+const DENY_BINDS_ALL =
+  "Take care: on MinIO, its Deny binds only anonymous clients, but a Deny that you set in cask also binds signed requests, even the root user's";
 
 /**
  * Brings the settings of one bucket, some before its objects and some after them.
@@ -70,7 +72,7 @@ export class SettingsImport {
     else await this.bring("lifecycle rules");
 
     if (this.changesAccess() && !isComplete && !haveSame("policy", this.withDenialsOnly(), settings))
-      this.run.problems.add(this.subjectOf("policy"), INCOMPLETE);
+      this.run.problems.add(this.subjectOf("policy"), this.withWarningOfDeny(INCOMPLETE));
     else if (await this.confirmPolicy(publicKey)) await this.bring("policy");
   }
 
@@ -84,8 +86,14 @@ export class SettingsImport {
     if (verdict === undefined) return false;
     if (verdict === "applied" || (verdict === "unknown" && !this.changesAccess())) return true;
     await this.closePolicy();
-    problems.add(subject, verdict === "refused" ? REFUSED : UNTESTED);
+    problems.add(subject, verdict === "refused" ? REFUSED : this.withWarningOfDeny(UNTESTED));
     return false;
+  }
+
+  /** `advice` tells the operator to set the policy by hand, which does not keep the meaning that it has on MinIO. */
+  private withWarningOfDeny(advice: string): string {
+    const changesMeaning = this.run.source.isMinio && denialsIn(this.bucket.settings.policy).length > 0;
+    return changesMeaning ? `${advice}. ${DENY_BINDS_ALL}` : advice;
   }
 
   private async closePolicy(): Promise<void> {

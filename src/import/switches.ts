@@ -7,14 +7,17 @@ export class Switches {
   private readonly isDryRun: boolean;
   private ofAnyBucket: Promise<boolean> | undefined;
 
-  /**
-   * `buckets`: all that earlier runs have brought from this source, including those that were deleted in cask,
-   * unless they start afresh.
-   */
+  /** `buckets`: all that earlier runs have brought from this source, including those that were deleted in cask. */
   constructor(cask: DestinationClient, buckets: readonly string[], isDryRun: boolean) {
     this.cask = cask;
     this.buckets = buckets;
     this.isDryRun = isDryRun;
+  }
+
+  /** For buckets that have started afresh. A dry run leaves their former claims in cask. */
+  without(buckets: ReadonlySet<string>): Switches {
+    const others = this.buckets.filter((bucket) => !buckets.has(bucket));
+    return new Switches(this.cask, others, this.isDryRun);
   }
 
   /** Lists the bucket, because that alone shows whether a client has changed the tags, ACL or lock of a version. */

@@ -3,10 +3,12 @@
  */
 
 import type { BucketSettings } from "../../buckets/settings.ts";
+import { inOrder } from "../../core/async/concurrently.ts";
 import { IMPORTED_VERSIONS_MAX_COUNT } from "../../metadata/store/versions/imported.ts";
 import type { Attributes, VersionIdentity } from "../../protocol/import.ts";
 import { listOf, parseXml, textIn } from "../../s3/xml.ts";
 import { lockIn, tagsIn } from "../../takeover/headers.ts";
+import { hasStatus, SourceError } from "./connection.ts";
 import { childOf, type Source } from "./server.ts";
 
 export interface ListedVersion extends VersionIdentity {
@@ -34,6 +36,8 @@ interface Page {
   readonly versions: readonly ListedVersion[];
   readonly next: Query | null;
 }
+
+const HEAD_REQUESTS_COUNT = 8;
 
 /** These elements would take most of the time to parse, and MinIO makes invalid ones of some metadata names. */
 const UNUSED_ELEMENTS = /<(Owner|StorageClass|content-type|x-amz-meta-[^<>]*)>.*?<\/\1>/gis;
@@ -68,10 +72,13 @@ export async function* listObjects(source: Source, bucket: ListedBucket, prefix 
     const objects: ListedObject[] = [];
     for (const [name, ofObject] of pending) {
       if (name === unfinished) continue;
-      objects.push({ name, versions: latestFirst([...ofObject.values()]) });
+      objects.push({ name, versions: [...ofObject.values()] });
       pending.delete(name);
     }
-    yield objects;
+    const sort = (object: ListedObject) => withLatestFirst(source, bucket, object);
+    const sorted: ListedObject[] = [];
+    for await (const object of inOrder(objects, HEAD_REQUESTS_COUNT, sort)) sorted.push(object);
+    yield sorted;
   }
 }
 
@@ -93,15 +100,36 @@ export async function listAgain(source: Source, bucket: ListedBucket, name: stri
 }
 
 /**
- * Some servers list delete markers apart, and SeaweedFS may call two versions the latest. Versions with the same time
- * keep the order of the listing.
+ * Some servers list delete markers apart. Versions with the same time keep the order of the listing. SeaweedFS may call
+ * two versions the latest, and its dates have only whole seconds, so the one that it serves counts.
  */
-function latestFirst(versions: readonly ListedVersion[]): ListedVersion[] {
-  const sorted = versions.toSorted((a, b) => b.modifiedMs - a.modifiedMs);
-  const latest = sorted.find(({ isLatest }) => isLatest);
-  if (!latest) return sorted;
+async function withLatestFirst(source: Source, bucket: ListedBucket, object: ListedObject): Promise<ListedObject> {
+  const { name } = object;
+  const sorted = object.versions.toSorted((a, b) => b.modifiedMs - a.modifiedMs);
+  const candidates = sorted.filter(({ isLatest }) => isLatest);
+  const served = candidates.length > 1 ? await findServed(source, bucket, name, candidates) : undefined;
+  const latest = served ?? candidates[0];
+  if (!latest) return { name, versions: sorted };
   const others = sorted.filter((version) => version !== latest);
-  return [latest, ...others.map((version) => ({ ...version, isLatest: false }))];
+  return { name, versions: [latest, ...others.map((version) => ({ ...version, isLatest: false }))] };
+}
+
+async function findServed(
+  { connection }: Source,
+  bucket: ListedBucket,
+  name: string,
+  candidates: readonly ListedVersion[],
+): Promise<ListedVersion | undefined> {
+  try {
+    const { headers } = await connection.read({ method: "HEAD", path: `${bucket.name}/${name}` });
+    const servedId = headers["x-amz-version-id"] ?? "null";
+    return candidates.find(({ versionId, etag }) => versionId === servedId && etag !== null);
+  } catch (error) {
+    if (hasStatus(error, 404)) return candidates.find(({ etag }) => etag === null);
+    // An object that the source refuses is named when its download fails, and must not stop the others.
+    if (error instanceof SourceError && !error.isTemporary) return undefined;
+    throw error;
+  }
 }
 
 async function* pagesOf(source: Source, bucket: string, operation: Operation, query: Query): AsyncGenerator<Page> {

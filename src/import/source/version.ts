@@ -40,22 +40,22 @@ export class SourceVersion {
   readonly bucket: SourceBucket;
   readonly listed: ListedVersion;
   private readonly source: Source;
-  private readonly request: SourceRequest;
+  private request: SourceRequest;
   private head: Promise<ObjectHeaders> | undefined;
 
   constructor(source: Source, bucket: SourceBucket, listed: ListedVersion) {
     this.source = source;
     this.bucket = bucket;
     this.listed = listed;
-    // versitygw lists a folder, or an object from before versioning, with the id "null", but does not find it by that
-    // id.
-    const isCurrentNull = listed.versionId === "null" && listed.isLatest;
-    this.request = { ...requestFor(bucket, listed), ...(isCurrentNull && { query: {} }) };
+    this.request = requestFor(bucket, listed);
+    // This saves a request for each such version, which `ask` would spend to find out the same.
+    if (source.isGateway && isCurrentNull(listed)) this.request = { path: this.request.path };
   }
 
   async open(method: "GET" | "HEAD"): Promise<OpenedVersion> {
     const asked = { "x-amz-checksum-mode": "ENABLED", "accept-encoding": "identity" };
-    const content = await this.source.connection.open({ ...this.request, method, headers: asked }).catch(explain);
+    const open = (request: SourceRequest) => this.source.connection.open({ ...request, method, headers: asked });
+    const content = await this.ask(open).catch(explain);
     const { etag, "content-length": sizeBytes = this.listed.sizeBytes } = content.headers;
     // Servers make up the ETags of folders, and those that their listings lack.
     const hasSameEtag = unquoted(etag) === this.listed.etag || this.listed.etag === "" || sizeBytes === "0";
@@ -99,12 +99,13 @@ export class SourceVersion {
     // MinIO refuses part numbers that the upload has skipped. Not asking for the last part saves some such objects.
     const numbers = Array.from({ length: partCount - 1 }, (_, i) => i + 1);
     const sizeOf = async (number: number) => {
-      const query = { ...this.request.query, partNumber: String(number) };
-      const { headers } = await this.source.connection.read({ ...this.request, method: "HEAD", query });
+      const { connection } = this.source;
+      const ofPart = ({ path, query }: SourceRequest) => ({ path, query: { ...query, partNumber: String(number) } });
+      const { headers } = await this.ask((request) => connection.read({ ...ofPart(request), method: "HEAD" }));
       const sizeBytes = Number(headers["content-length"]);
       if (sizeBytes < this.listed.sizeBytes) return sizeBytes;
       // SeaweedFS tells the size of a part only in a download.
-      const download = await this.source.connection.open({ ...this.request, query });
+      const download = await connection.open(ofPart(this.request));
       download.destroy();
       return Number(download.headers["content-length"]);
     };
@@ -117,6 +118,22 @@ export class SourceVersion {
     const lastBytes = sizes.reduce((rest, bytes) => rest - bytes, this.listed.sizeBytes);
     // A server that ignores the part number answers with the size of the whole object.
     return partCount === 1 || lastBytes > 0 ? [...sizes, lastBytes] : undefined;
+  }
+
+  /**
+   * versitygw lists a folder, or an object from before versioning, with the id "null", but does not find it by that id.
+   * The id comes first all the same, because without it SeaweedFS takes 25 seconds for such an object.
+   */
+  private async ask<T>(send: (request: SourceRequest) => Promise<T>): Promise<T> {
+    const { request } = this;
+    try {
+      return await send(request);
+    } catch (error) {
+      const hasId = request.query?.["versionId"] !== undefined;
+      if (!hasStatus(error, 404) || !hasId || !isCurrentNull(this.listed)) throw error;
+      this.request = { path: request.path };
+      return send(this.request);
+    }
   }
 
   private headers(): Promise<ObjectHeaders> {
@@ -136,7 +153,7 @@ export class SourceVersion {
     const read = async <Name extends keyof Lock>(name: Name, subresource: string): Promise<Lock[Name]> => {
       if (shown[name] !== undefined) return shown[name];
       try {
-        return lockInXml(await this.source.connection.subresource(this.request, subresource))[name];
+        return lockInXml(await this.ask((request) => this.source.connection.subresource(request, subresource)))[name];
       } catch (error) {
         // Some servers answer 400 for a version without a lock.
         if (hasStatus(error, 400)) return undefined;
@@ -168,7 +185,7 @@ export class SourceVersion {
   }
 
   private subresource(name: string): Promise<string | undefined> {
-    return this.source.connection.subresource(this.request, name).catch(explain);
+    return this.ask((request) => this.source.connection.subresource(request, name)).catch(explain);
   }
 }
 
@@ -213,6 +230,10 @@ export async function readTags(source: Source, bucket: SourceBucket, name: strin
 
 function tagsIn(text: string | undefined): Attributes["tags"] {
   return text?.includes("<Tag>") ? tagsInXml(parseXml(text, "Tagging")) : undefined;
+}
+
+function isCurrentNull({ versionId, isLatest }: ListedVersion): boolean {
+  return versionId === "null" && isLatest;
 }
 
 function requestFor(

@@ -248,23 +248,70 @@ check("a bucket that is deleted in cask and named starts afresh, and users follo
     await cask.s3.deleteObject({ Bucket: "history", Key, VersionId });
   await inCask.send("DELETE /history");
   expect((await importPartly(minio, cask, "--delete")).output).toContain("To start afresh, import it by name");
-  await importFully(minio, cask, "history", "--delete", "--dry-run");
+  const forecast = await importFully(minio, cask, "history", "--delete", "--dry-run");
+  expect(forecast.output).toContain("so it would start afresh");
+  expect(forecast.output).toContain("Would delete: the access key former");
   expect(await statusOf("/history")).toBe(404);
   expect(await statusOf("/", "former")).toBe(200);
 
-  await importFully(minio, cask, "history", "--delete");
+  const { output } = await importFully(minio, cask, "history", "--delete");
+  expect(output).toContain("the bucket history was deleted in cask and is named, so it starts afresh");
+  expect(output).toContain("users and policies follow the source again");
   expect(await statusOf("/", "former")).toBe(403);
 
   await fill("gone");
   await importFully(minio, cask);
   for (const writer of [inMinio, inCask]) await writer.send("DELETE /gone");
-  await importFully(minio, cask, "gone");
+  expect((await importFully(minio, cask, "gone")).output).toContain("no longer counts as switched");
   await addUser(inMinio, "shop", "readonly");
   await importFully(minio, cask);
   await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=shop");
   await inMinio.put("history/changed", "3");
   await importFully(minio, cask, "--delete");
   await expectSame();
+});
+
+check("users stay as they are if a fresh start is refused, or another bucket is still switched", async () => {
+  await start();
+  await fill("history");
+  await fill("docs");
+  await addUser(inMinio, "former", "readonly");
+  await importFully(minio, cask);
+  await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=former");
+  const expectFrozenUsers = async (from: Server | Relay, message: string) => {
+    const { output } = await importPartly(from, cask, "history", "--delete");
+    expect(await statusOf("/", "former")).toBe(200);
+    expect(output).toContain(message);
+    expect(output).not.toContain("follow the source again");
+  };
+
+  await inCask.send("DELETE /history");
+  relay.on(/history\?versions/, () => ({ status: 403, body: Buffer.from("") }));
+  await expectFrozenUsers(relay, "the bucket history: the source answered 403");
+  expect(await statusOf("/history")).toBe(404);
+
+  await inCask.send("PUT /history");
+  await expectFrozenUsers(minio, "an empty bucket with this name, but with other settings");
+
+  await inCask.send("DELETE /history");
+  await inCask.put("docs/own", "own");
+  await expectFrozenUsers(minio, "so it starts afresh");
+});
+
+check("warns that a Deny binds signed requests, where it advises to set a policy by hand", async () => {
+  await start();
+  await fill("inbox", "secret/a");
+  const withDeny = forEverybody(allow("PutObject", "inbox/*"), deny("GetObject", "inbox/secret/*"));
+  await inMinio.send("PUT /inbox?policy", withDeny);
+  await fill("plain");
+  await inMinio.send("PUT /plain?policy", forEverybody(allow("PutObject", "plain/*")));
+
+  const { output } = await importPartly(minio, cask);
+  expect(output).toMatch(/bucket inbox: .* also binds signed requests/);
+  expect(output).toMatch(/bucket plain: .* after the last run$/m);
+  await inCask.send("PUT /inbox?policy", withDeny);
+  expect((await minio.send("GET /inbox/secret/a")).status).toBe(200);
+  expect(await statusOf("/inbox/secret/a")).toBe(403);
 });
 
 check("names a user that a script has created on both, and a policy that the source is not seen to apply", async () => {

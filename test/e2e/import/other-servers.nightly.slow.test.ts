@@ -107,6 +107,23 @@ check("imports from SeaweedFS, with its version ids", async () => {
   expect((await importFully(source, cask, Bucket, "--delete")).totals).toMatchObject({ copied: 0, deleted: 1 });
 });
 
+check("imports what SeaweedFS serves after versioning was enabled and suspended", async () => {
+  source = await startSeaweedFs(await folders.make());
+  const { s3 } = source;
+  await s3.createBucket({ Bucket });
+  for (const Key of ["untouched", "overwritten", "deleted"]) await s3.putObject({ Bucket, Key, Body: "1" });
+  await s3.putBucketVersioning({ Bucket, VersioningConfiguration: { Status: "Enabled" } });
+  await s3.putObject({ Bucket, Key: "overwritten", Body: "22" });
+  await s3.deleteObject({ Bucket, Key: "deleted" });
+  await s3.putBucketVersioning({ Bucket, VersioningConfiguration: { Status: "Suspended" } });
+
+  await importFully(source, cask);
+  expect((await importFully(source, cask, "--delete")).totals.copied).toBe(0);
+  expect((await cask.send(`GET /${Bucket}/untouched`)).body).toBe("1");
+  expect((await cask.send(`GET /${Bucket}/overwritten`)).body).toBe("22");
+  expect((await cask.send(`GET /${Bucket}/deleted`)).status).toBe(404);
+});
+
 const SERVERS = [
   { title: "Garage", start: startGarage, hasVersioning: false, hasPolicies: false },
   { title: "SeaweedFS", start: startSeaweedFs, hasVersioning: true, hasPolicies: true },
