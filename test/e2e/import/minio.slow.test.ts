@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { makeZip } from "client-zip";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
 import { DAY_MS } from "../../../src/core/limits.ts";
+import { ABSENT_KEY } from "../../../src/import/source/anonymous.ts";
 import { fileInZip } from "../../../src/import/source/zip.ts";
 import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
@@ -88,7 +89,10 @@ check("keeps all that a takeover keeps, only reads, and downloads nothing in a d
     "007",
   );
   await inMinio.put("odd/metadata", "", { "x-amz-meta-a+b": "<1>" });
-  const downloads = () => relay.requests.splice(0).filter((line) => /^GET \/(?!minio)\w+\//.test(line));
+  // An anonymous request for a key that does not exist tests a bucket policy.
+  const isProbe = (line: string) => line.endsWith(`/${ABSENT_KEY}`);
+  const downloads = () =>
+    relay.requests.splice(0).filter((line) => /^GET \/(?!minio)\w+\//.test(line) && !isProbe(line));
 
   const dryRun = await importFully(relay, cask, "--dry-run");
   expect(dryRun.output).toContain("There is enough space");
