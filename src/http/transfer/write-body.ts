@@ -1,9 +1,8 @@
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { KIB, MIB } from "../../core/limits.ts";
+import { KIB, MIB, READ_LARGE_CHUNK_BYTES } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { assertNotReleased, releaseBuffer } from "../../core/memory/buffer-pool.ts";
-import { FRAME_PAYLOAD_MAX_BYTES } from "../../peer/frames.ts";
 import { FileChunks, type FileExtent, JoinedChunks } from "../../replica/file-chunks.ts";
 import { drainedOrClosed } from "./responses.ts";
 import { SEND_THREADS } from "./send-threads.ts";
@@ -43,9 +42,10 @@ async function writeStream(body: Body, chunks: AsyncIterable<Uint8Array>): Promi
   } else if (chunks instanceof FileChunks && suitsThreads(body.res, chunks.extent)) {
     await chunks.extent.file.borrow(() => writeExtent(body, chunks.extent));
   } else {
-    // A frame from another node arrives in several small chunks.
+    // Bytes from another node arrive in small chunks, while a local replica is read in large ones. Each download gets
+    // one write in a turn of the event loop, so without gathering, a busy node would starve those that it relays.
     const gathers = !(chunks instanceof FileChunks) && memorySizes().isAmple;
-    await writeChunks(body, chunks, gathers ? FRAME_PAYLOAD_MAX_BYTES : 0);
+    await writeChunks(body, chunks, gathers ? READ_LARGE_CHUNK_BYTES : 0);
   }
 }
 
