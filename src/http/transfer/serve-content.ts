@@ -128,9 +128,6 @@ function rangeOrExplain(req: RequestHead, res: ServerResponse, size: number): By
   }
 }
 
-/** Node.js joins a text with the headers. For a small body, that is faster than a write of two pieces. */
-const AS_TEXT_MAX_BYTES = 8_192;
-
 interface Sending {
   readonly opened: Opened;
   readonly status: number;
@@ -144,8 +141,7 @@ export async function send(res: ServerResponse, { opened, status, headers, stall
     assertNotReleased(opened.bytes);
     releaseWhenSent(res, opened.bytes);
     res.writeHead(status, headers);
-    if (opened.bytes.length <= AS_TEXT_MAX_BYTES) res.end(opened.bytes.toString("latin1"), "latin1");
-    else res.end(opened.bytes);
+    res.end(opened.bytes);
     if (res.socket?.writableLength !== 0) watchForStall(res, stallMs);
     return;
   }
