@@ -201,7 +201,7 @@ class SimHandle {
     });
   }
 
-  write(buffer: Uint8Array, offset: number, length: number, position: number | null) {
+  write(buffer: Uint8Array, offset = 0, length = buffer.length - offset, position: number | null = null) {
     return this.call("write", length, () => {
       const file = this.file(constants.O_WRONLY, "write");
       const { disk, path } = this.options;
