@@ -12,6 +12,7 @@ import { TRANSFERS } from "../core/memory/transfers.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { SystemRandom } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
+import { EXIT } from "../node/exit-codes.ts";
 import { MachineAddress, type MachineAddressOptions } from "../node/machine-address.ts";
 import { type DriveAttributes, OwnDrive } from "../node/own-drive.ts";
 import { runNode } from "../node/run-node.ts";
@@ -22,7 +23,7 @@ import { Gateway, SERVING_MAX_COUNT } from "./gateway.ts";
 import { gatherMetrics } from "./machine-metrics.ts";
 import { type OpenMachine, openMachine } from "./open-machine.ts";
 import { FEW_ARENAS, FRUGAL_MALLOC } from "./small-container.ts";
-import { makeSocketFolder } from "./socket-folder.ts";
+import { becomesUnsafe, makeSocketFolder } from "./socket-folder.ts";
 import { type PlannedNode, Supervisor } from "./supervisor.ts";
 
 /** The variable in which a node's process gets its `DriveAssignment`. Arguments would show the secrets to all users. */
@@ -106,7 +107,8 @@ async function supervise(machine: OpenMachine, services: Services, isJson: boole
   logBudget(machine.config, services.log);
   const nodeCount = machine.folders.length;
   const servingCount = affordableServingCount(budgetOf(machine.config), { nodeCount, servingCount: SERVING_MAX_COUNT });
-  const nodes = planProcesses(machine, servingCount, openDriveSockets(machine, services.log));
+  const driveSockets = openDriveSockets(machine, services.log);
+  const nodes = planProcesses(machine, servingCount, driveSockets);
   const supervisor: Supervisor = new Supervisor(nodes, {
     ...services,
     restarts: true,
@@ -126,10 +128,20 @@ async function supervise(machine: OpenMachine, services: Services, isJson: boole
     if (!supervisor.stopping.aborted) logBanner(machine.config, services.log, isJson);
   };
   try {
-    [process.exitCode] = await Promise.all([supervisor.run(), serve()]);
+    const watching = driveSockets && stopIfUnsafe(driveSockets, supervisor, services);
+    const [exitCode, wasUnsafe] = await Promise.all([supervisor.run(), watching, serve()]);
+    process.exitCode = wasUnsafe ? EXIT.failed : exitCode;
   } finally {
     supervisor.stop();
   }
+}
+
+async function stopIfUnsafe({ folder }: DriveSockets, supervisor: Supervisor, services: Services): Promise<boolean> {
+  if (!(await becomesUnsafe(folder, services.clock, supervisor.stopping))) return false;
+  const reason = `other users have got access to ${folder}, through which the drives reach each other`;
+  services.log.fatal({}, `the server stops, because ${reason}. Start it again, and it makes a new folder`);
+  supervisor.stop();
+  return true;
 }
 
 function planProcesses(

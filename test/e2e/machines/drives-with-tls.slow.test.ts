@@ -1,6 +1,15 @@
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+} from "node:fs";
 import { Agent } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,12 +22,13 @@ jest.setTimeout(120_000);
 
 const Bucket = "docs";
 const Body = randomBytes(3 * 2 ** 20);
-const home = mkdtempSync(join(tmpdir(), "cask-tls-"));
+let home: string;
 let server: Server;
 let s3: S3;
 
 /** The certificate is self-signed, is not in `CAs/`, and names no host that leads to this machine. */
-beforeAll(async () => {
+beforeEach(async () => {
+  home = mkdtempSync(join(tmpdir(), "cask-tls-"));
   const certificates = join(home, "certs");
   const { cert, key } = selfSignedFiles("ecdsa");
   mkdirSync(certificates);
@@ -38,7 +48,7 @@ beforeAll(async () => {
   await s3.createBucket({ Bucket });
 });
 
-afterAll(async () => {
+afterEach(async () => {
   s3.destroy();
   await Server.stopAll();
   rmSync(home, { recursive: true, force: true });
@@ -56,14 +66,33 @@ test("several drives serve TLS without a host name, and without trusting their o
 
 const onLinux = process.platform === "linux" ? test : test.skip; // it reads a node's variables from /proc
 
+function nodePids(): number[] {
+  const output = String(spawnSync("pgrep", ["-P", String(server.child.pid)]).stdout);
+  return (output.match(/\d+/g) ?? []).map(Number);
+}
+
+function socketFolder(): string {
+  const variables = readFileSync(`/proc/${nodePids()[0]}/environ`, "utf8");
+  return /"folder":"([^"]+)"/.exec(variables)?.[1] as string;
+}
+
+onLinux("the server stops if other users get access to the folder of the sockets", async () => {
+  const folder = socketFolder();
+  chmodSync(folder, 0o777);
+  try {
+    expect(await server.exited).toBe(1);
+    expect(server.output).toContain(`the server stops, because other users have got access to ${folder}`);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+});
+
 onLinux("the drives find each other after their sockets were deleted, and a stop removes the sockets", async () => {
-  const nodePids = String(spawnSync("pgrep", ["-P", String(server.child.pid)]).stdout).match(/\d+/g) as string[];
-  const variables = readFileSync(`/proc/${nodePids[0]}/environ`, "utf8");
-  const folder = /"folder":"([^"]+)"/.exec(variables)?.[1] as string;
+  const folder = socketFolder();
   expect(readdirSync(folder)).toHaveLength(3);
 
   rmSync(folder, { recursive: true });
-  process.kill(Number(nodePids.at(-1)), "SIGKILL"); // so that it needs new connections
+  process.kill(nodePids().at(-1) as number, "SIGKILL"); // so that it needs new connections
   await until("all sockets are back", async () => readdirSync(folder).length === 3, 60_000);
   await storeAndRead("second");
 
