@@ -3,6 +3,8 @@ import type { Socket } from "node:net";
 import { KIB, MIB, READ_LARGE_CHUNK_BYTES } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { assertNotReleased, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import { ByteBudget } from "../../core/memory/byte-budget.ts";
+import { FRAME_PAYLOAD_MAX_BYTES } from "../../peer/frames.ts";
 import { FileChunks, type FileExtent, JoinedChunks } from "../../replica/file-chunks.ts";
 import { drainedOrClosed } from "./responses.ts";
 import { SEND_THREADS } from "./send-threads.ts";
@@ -15,6 +17,9 @@ const STEP_BYTES = 16 * MIB;
 
 /** A thread that gets less out in one step has met a slow client, which the main thread serves at less cost. */
 const WORTHWHILE_BYTES = 512 * KIB;
+
+/** Only some downloads at a time get large writes, because a slow client holds one twice: as it is, and encrypted. */
+const LARGE_WRITES = new ByteBudget(32 * MIB);
 
 /** A response that is being written. */
 interface Body {
@@ -41,11 +46,23 @@ async function writeStream(body: Body, chunks: AsyncIterable<Uint8Array>): Promi
     }
   } else if (chunks instanceof FileChunks && suitsThreads(body.res, chunks.extent)) {
     await chunks.extent.file.borrow(() => writeExtent(body, chunks.extent));
+  } else if (chunks instanceof FileChunks || !memorySizes().isAmple) {
+    await writeChunks(body, chunks);
   } else {
-    // Bytes from another node arrive in small chunks, while a local replica is read in large ones. Each download gets
-    // one write in a turn of the event loop, so without gathering, a busy node would starve those that it relays.
-    const gathers = !(chunks instanceof FileChunks) && memorySizes().isAmple;
-    await writeChunks(body, chunks, gathers ? READ_LARGE_CHUNK_BYTES : 0);
+    await writeGathered(body, chunks);
+  }
+}
+
+/**
+ * Bytes from another node arrive in small chunks, while a local replica is read in large ones. Each download gets one
+ * write in a turn of the event loop, so without gathering, a busy node would starve those that it relays.
+ */
+async function writeGathered(body: Body, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  const isLarge = LARGE_WRITES.tryTake(READ_LARGE_CHUNK_BYTES);
+  try {
+    await writeChunks(body, chunks, isLarge ? READ_LARGE_CHUNK_BYTES : FRAME_PAYLOAD_MAX_BYTES);
+  } finally {
+    if (isLarge) LARGE_WRITES.give(READ_LARGE_CHUNK_BYTES);
   }
 }
 
