@@ -242,6 +242,23 @@ test("a deletion ends the settings that were made while the clocks were ahead", 
   expect(settingsAt(a).objectLock).toBeUndefined();
 });
 
+test("a grant that outlives a late deletion leaves the restrictions, although the clocks were once ahead", async () => {
+  const { a, b, clock, reunite, finish, partition } = await openBucket();
+  const wallMs = clock.wallMs.bind(clock);
+  const wrongClock = jest.spyOn(clock, "wallMs").mockImplementation(() => wallMs() + 600_000);
+  await finish(b.objects.buckets.set("docs", { isEncrypted: true }));
+  wrongClock.mockRestore();
+  await reunite();
+  await partition();
+  await clock.advance(1_000);
+  await finish(b.objects.buckets.remove("docs"));
+  await clock.advance(60_000);
+  await finish(a.objects.bucketRequests.set("docs", { acl: "public-read", publicAccessBlock: undefined }));
+  await reunite();
+  expect(effectsAt(a)).toContain("Deny");
+  expect(settingsAt(a).objectLock).toBeDefined();
+});
+
 describe("before a late deletion arrives", () => {
   test.each([
     ["policy", policyOf(deny("DeleteObject", "docs/*")), ["Deny", "Deny"]],

@@ -10,7 +10,7 @@ import {
   type Order,
   SYSTEM_BUCKET,
 } from "../object-version.ts";
-import { dueMark } from "./bucket-deletions.ts";
+import { dueMark, SETTINGS_CHANGES } from "./bucket-deletions.ts";
 import { isChangeFencedOff, isFencedOff } from "./bucket-fence.ts";
 import { isIntact } from "./checksum.ts";
 import {
@@ -194,6 +194,12 @@ export function putRecord(
   if (rows.some((row) => isChangeFencedOff(db, row))) return false;
   if (corruptIds.length > 0) dropCorrupt(db, corruptIds);
   for (const row of rows) {
+    // A bucket's deletion ends only the changes of its settings that it has seen. A delete marker would also supersede
+    // the others if its order is ahead of the clock, and nothing would show that they have outlived the deletion.
+    if (row.name.startsWith(SETTINGS_CHANGES.prefix) && isMarkerRow({ size: row.sizeBytes })) {
+      remove(db, SYSTEM_BUCKET, row.name);
+      continue;
+    }
     begin(db, row);
     publish(db, row.id);
   }
