@@ -53,8 +53,3 @@ export async function hasPosition(cask: Cask, position: Vector): Promise<boolean
   const state = await cask.requests.json<ClusterState>(pathTo("backup-state") + query);
   return state.has_position;
 }
-
-/** Whether the cluster's metadata has the record of a finished backup, to any target. False for nodes before 0.10. */
-export async function remembersBackup(cask: Cask): Promise<boolean> {
-  return (await cask.requests.json<ClusterState>(pathTo("backup-state"))).has_last_backup === true;
-}

@@ -95,8 +95,6 @@ export interface ClusterState {
   readonly encrypted_target?: string | undefined;
   /** Only with `encrypted_target`. See `EncryptedBackup`. */
   readonly has_seen_key?: boolean | undefined;
-  /** Whether the status has a `last_backup`. Since 0.10. */
-  readonly has_last_backup?: boolean;
   /** Whether identities of an OIDC provider can get the stored policies. Since 0.10. */
   readonly has_web_identities?: boolean;
   /** Identifies what was restored with `--replace` while the cluster had nothing, or null. Since 0.10. */

@@ -273,3 +273,16 @@ test("a rollback closes an object that was replaced by a public one, which may h
   await site.restore({ snapshot, rollbackAccess: true });
   expect(await aclsOfObjects()).toEqual({ a: undefined });
 });
+
+test("the rollback of a prefix closes an overwritten object in a bucket that stays public", async () => {
+  const calendar = new Calendar();
+  site = await new Site(new MemoryTarget(), calendar).renew();
+  await site.put("docs/hr/a", "secret");
+  const { snapshot } = await site.backUp();
+  calendar.nowMs += DAY_MS;
+  await setAcl("public-read");
+  await site.put("docs/hr/a", "secret");
+
+  await site.restore({ snapshot, place: "docs/hr/", rollbackAccess: true });
+  expect(await aclsOfObjects()).toEqual({ "hr/a": "private" });
+});

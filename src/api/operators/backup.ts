@@ -76,7 +76,6 @@ export async function clusterState(
     backups_ended: Number.isFinite(objects.backups.heldSinceMs()) ? undefined : objects.backups.last()?.ended,
     encrypted_target: encrypted?.target,
     has_seen_key: encrypted?.hasSeenKey,
-    has_last_backup: objects.backups.last() !== null,
     has_web_identities: Boolean(webIdentities),
     first_restored_state: objects.backups.firstRestoredState(),
     time_ms: objects.backups.wallMs(),

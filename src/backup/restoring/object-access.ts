@@ -110,13 +110,19 @@ export class ObjectAccess {
     if (!current) return false;
     if (hasSameContent(saved, current)) return true;
     const hasOwnSavedAcl = lines.some((line) => hasData(line) && this.present.find(line)?.id === current.id);
-    return !hasOwnSavedAcl && stricterAcl(saved.file.acl, current.details.acl) !== current.details.acl;
+    return !hasOwnSavedAcl && stricterAcl(this.rolledBackAcl(saved), current.details.acl) !== current.details.acl;
   }
 
-  private async setSavedAcl({ file }: SavedData, copy: ListedObject): Promise<Outcome[]> {
+  /** The rollback of a prefix leaves the bucket as public as it is. */
+  private rolledBackAcl({ file }: SavedData): Acl | undefined {
+    return this.states.guard.wouldPublish(file) ? "private" : file.acl;
+  }
+
+  private async setSavedAcl(saved: SavedData, copy: ListedObject): Promise<Outcome[]> {
+    const { file } = saved;
     const { run } = this;
     const { bucket, name, id, details } = copy;
-    const acl = this.states.guard.wouldPublish(file) ? "private" : file.acl;
+    const acl = this.rolledBackAcl(saved);
     if (acl === details.acl) return [];
     try {
       // The saved ACL may have been harmless only beside a Deny, which the restore of a prefix does not bring back.

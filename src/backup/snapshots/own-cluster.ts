@@ -10,7 +10,7 @@
  */
 
 import type { Cask } from "../../client/cask-on-node.ts";
-import { hasPosition, remembersBackup } from "../cluster-info.ts";
+import { hasPosition } from "../cluster-info.ts";
 import { type CatalogEntry, snapshotsOf } from "./catalog.ts";
 
 /** Limits the requests for one snapshot. One series is enough, unless the cluster has lost its latest changes. */
@@ -36,10 +36,7 @@ export async function findOwnCluster(
   for (const cluster of newestFirst) {
     if (await hasMade({ cask, volumes }, snapshotsOf(cluster, catalog))) return cluster;
   }
-  // Disks from a very old copy may know none of these series. Unlike disks that have lost the metadata, they remember a
-  // backup.
-  const withCommonVolume = catalog.findLast((entry) => entry.volumes?.some((volume) => volumes.includes(volume)));
-  return withCommonVolume && (await remembersBackup(cask)) ? withCommonVolume.cluster : undefined;
+  return undefined;
 }
 
 async function hasMade({ cask, volumes }: RunningCluster, snapshots: readonly CatalogEntry[]): Promise<boolean> {
