@@ -15,7 +15,13 @@ import type { Attributes } from "../protocol/import.ts";
 import { ignoreRefusal } from "./destination.ts";
 import { type Difference, ListingPair } from "./listing-pair.ts";
 import type { Run } from "./run.ts";
-import { ABSENT_KEY, answerToAnonymous, dependsOnSender } from "./source/anonymous.ts";
+import {
+  ABSENT_KEY,
+  answerToAnonymous,
+  answerToDownload,
+  dependsOnConnection,
+  downloadOf,
+} from "./source/anonymous.ts";
 import { hasStatus, isAbsent } from "./source/connection.ts";
 import { listCurrentObjects, unquoted } from "./source/listing.ts";
 import { listBuckets } from "./source/server.ts";
@@ -30,6 +36,9 @@ const HEAD_REQUESTS_COUNT = 8;
 
 const NOT_PUBLIC =
   "but not in cask. Give the bucket a policy that says so: in the source before the last run, or in cask after it";
+
+const ONLY_PUBLIC_IN_CASK =
+  "it is public in cask, but the source does not serve it to anonymous clients. Don't copy it. To close its folder, narrow the bucket policy: in the source before another run, or in cask after the last one";
 
 const EXPIRED_IN_SOURCE =
   "it has expired in the source, but cask still has it. Don't copy it: another run with --delete removes it";
@@ -194,14 +203,14 @@ async function isBelowDeleteMarker({ source }: Run, bucket: CopiedBucket, { name
 }
 
 async function compareDownloads(run: Run, bucket: CopiedBucket, pair: ListingPair): Promise<void> {
-  for (const { name, isPublic } of pair.sample(PROBES_MAX_COUNT)) {
+  for (const { name, etag, isPublic } of pair.sample(PROBES_MAX_COUNT)) {
     const path = `${bucket.name}/${name}`;
-    const answer = await answerToAnonymous(run.source, { method: "HEAD", path });
+    const answer = await answerToDownload(run.source, downloadOf(bucket, name), etag);
     if (answer === "served" && !isPublic)
       addDifference(run, `${path}: anonymous clients can download it from the source, ${NOT_PUBLIC}`);
     // A policy may refuse this command for its address, and clients may publish what they want in a switched bucket.
-    if (answer === "refused" && isPublic && !dependsOnSender(bucket) && !bucket.isSwitched)
-      addDifference(run, `${path}: anonymous clients can download it from cask, but not from the source`);
+    if (answer === "refused" && isPublic && !dependsOnConnection(bucket) && !bucket.isSwitched)
+      addDifference(run, `${path}: ${ONLY_PUBLIC_IN_CASK}`);
   }
 }
 

@@ -6,8 +6,10 @@
  * date, and a version that both sides have with the same date, size and ETag. One proven bucket proves its server.
  */
 
+import type { BucketSettings } from "../buckets/settings.ts";
 import type { Random } from "../core/random.ts";
 import { type ClaimedBucket, OTHER_BUCKET } from "../objects/imports/imported-buckets.ts";
+import { accessDigestOf, haveSame } from "../objects/imports/settings.ts";
 import type { StoredVersion, VersionIdentity } from "../protocol/import.ts";
 import type { DestinationClient } from "./destination.ts";
 import { contentOf } from "./plan.ts";
@@ -90,7 +92,7 @@ async function isRecognized(run: Run, bucket: SourceBucket, claimed: ClaimedBuck
       // An empty bucket has nothing to lose. But two real creation dates prove two buckets.
       return hasSameDate(claimed, source) || (!hasRealDates && hasSameAddress(claimed, source));
     case "all keys":
-      return !hasRealDates && hasSameAccount(claimed, source) && (await goesOnWithoutProof(run, bucket));
+      return !hasRealDates && hasSameAccount(claimed, source) && (await goesOnWithoutProof(run, bucket, claimed));
     case "too little":
       return false;
   }
@@ -98,11 +100,15 @@ async function isRecognized(run: Run, bucket: SourceBucket, claimed: ClaimedBuck
 
 /**
  * Without creation dates, no proof is left once applications have overwritten every object, although such a move must
- * go on. It does if the operator has asked for a mirror with `--delete`, and if nothing can be deleted: the source has
- * every single key, and no versions. The bucket then gets a new id, so it proves nothing about the others.
+ * go on. It does if the operator has asked for a mirror with `--delete`, and if nothing can be deleted or published:
+ * the source has every single key, neither side has versioning, both have the same access settings and lifecycle
+ * rules, and the bucket is not switched. It then gets a new id, so it proves nothing about the others.
  */
-async function goesOnWithoutProof({ source, cask, deletes, print }: Run, bucket: SourceBucket): Promise<boolean> {
+async function goesOnWithoutProof(run: Run, bucket: SourceBucket, claimed: ClaimedBucket): Promise<boolean> {
+  const { source, cask, deletes, switches, print } = run;
   if (!deletes || bucket.settings.versioning) return false;
+  const present = await settingsInCask(cask, bucket, claimed);
+  if (present.versioning || !hasSameRules(bucket, present) || (await switches.includes(bucket.name))) return false;
   for await (const { versions } of cask.pagesOf(bucket.name)) {
     for (const { name } of versions) if ((await listAgain(source, bucket, name)).versions.length === 0) return false;
   }
@@ -111,6 +117,21 @@ async function goesOnWithoutProof({ source, cask, deletes, print }: Run, bucket:
       'If this is another server, undo that with "cask rollback"',
   );
   return true;
+}
+
+/** A dry run in the name of the claim's own source leaves the claim as it is. */
+async function settingsInCask(
+  cask: DestinationClient,
+  { name, settings }: SourceBucket,
+  { source }: ClaimedBucket,
+): Promise<BucketSettings> {
+  const opened = await cask.ask({ action: "openBucket", bucket: name, source, settings, isDryRun: true });
+  return opened.settings;
+}
+
+function hasSameRules({ settings, unknown }: SourceBucket, present: BucketSettings): boolean {
+  if (unknown.has("policy") || unknown.has("lifecycle rules")) return false;
+  return accessDigestOf(settings) === accessDigestOf(present) && haveSame("lifecycle rules", settings, present);
 }
 
 async function hasCommonVersion(sides: Sides, name: string): Promise<boolean> {

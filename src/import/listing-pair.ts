@@ -78,14 +78,17 @@ export class ListingPair {
 
   /**
    * Of the objects that both sides have, returns one public and one private from each folder, the highest folders
-   * first. The marker of a folder is left out, because servers that store it as a directory have their own rules for
-   * it.
+   * first, with their ETags in the source. The marker of a folder is left out, because servers that store it as a
+   * directory have their own rules for it.
    */
-  sample(maxCount: number): Pick<CurrentObject, "name" | "isPublic">[] {
-    const statement = this.db.prepare(`SELECT min(name) AS name, isPublic FROM cask JOIN source USING (name)
+  sample(maxCount: number): Pick<CurrentObject, "name" | "etag" | "isPublic">[] {
+    const statement =
+      this.db.prepare(`SELECT min(name) AS name, source.etag, isPublic FROM cask JOIN source USING (name)
       WHERE name != folder GROUP BY folder, isPublic
       ORDER BY length(folder) - length(replace(folder, '/', '')), folder LIMIT ?`);
-    return statement.all(maxCount).map(({ name, isPublic }) => ({ name: String(name), isPublic: isPublic === 1 }));
+    return statement
+      .all(maxCount)
+      .map(({ name, etag, isPublic }) => ({ name: String(name), etag: String(etag), isPublic: isPublic === 1 }));
   }
 
   close(): void {

@@ -8,7 +8,7 @@ import type { Attributes, StoredVersion, VersionIdentity } from "../protocol/imp
 import type { ListedVersion } from "./source/listing.ts";
 
 export const REWRITTEN =
-  "the source has rewritten this version, and cask keeps its former content and metadata. Copy it with rclone after the last run";
+  "the source has rewritten this version, and cask keeps its former content and metadata. Copy it with rclone --ignore-times after the last run";
 
 type Decision =
   | { readonly kind: "copy"; readonly order: Order; readonly isDeletion: boolean }

@@ -131,7 +131,7 @@ export class VersionImport {
       if (!isDryRun) await cask.ask({ action: "amendVersion", bucket: this.bucket.name, id: stored.id, attributes });
       totals.updated++;
     }
-    if (await version.hasOtherDescription(stored.description)) {
+    if (await version.hasOtherDescription(stored)) {
       this.assertMayChange(false);
       if (stored.versionId !== "null") throw new Error(REWRITTEN);
       await this.copy(version, stored.order, attributes, attempt);

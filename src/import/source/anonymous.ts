@@ -1,10 +1,12 @@
 /** Finds out what the source really serves without an access key. A server may show a policy that it does not apply. */
 
+import type { IncomingHttpHeaders } from "node:http";
 import { isPublicBucket, policyInEffect } from "../../buckets/settings.ts";
 import { messageOf } from "../../core/errors.ts";
 import { evaluate, type Statement } from "../../iam/policy/evaluate.ts";
 import { Pattern } from "../../iam/policy/pattern.ts";
 import { hasStatus, SourceError, type SourceRequest } from "./connection.ts";
+import { unquoted } from "./listing.ts";
 import type { Source } from "./server.ts";
 import type { SourceBucket } from "./settings.ts";
 
@@ -24,6 +26,23 @@ export function dependsOnSender({ name, settings }: SourceBucket): boolean {
   return conditions.some(({ conditionKey }) => conditionKey === "client" || conditionKey === "isSecure");
 }
 
+/** Whether the policy may refuse this command for its address or for TLS, which no header can make up for. */
+export function dependsOnConnection({ name, settings }: SourceBucket): boolean {
+  const conditions = policyInEffect(settings, name).flatMap((statement) => statement.conditions ?? []);
+  return conditions.some(
+    ({ conditionKey, header }) => (conditionKey === "client" && !header) || conditionKey === "isSecure",
+  );
+}
+
+/** Returns a request for the object with the headers that the policy wants for it. */
+export function downloadOf({ name: bucket, settings }: SourceBucket, name: string): SourceRequest {
+  const path = `${bucket}/${name}`;
+  const statements = policyInEffect(settings, bucket).filter(
+    ({ actions, resources }) => actions.has("s3:GetObject") && resources.some((each) => each.matches(path)),
+  );
+  return { path, headers: headersWantedBy(statements) };
+}
+
 /** `unknown`: the policy allows nothing that this command can try. */
 export type PolicyVerdict = "applied" | "refused" | "unknown";
 
@@ -36,7 +55,7 @@ export type PolicyVerdict = "applied" | "refused" | "unknown";
 export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?: string): Promise<PolicyVerdict> {
   const { name, settings } = bucket;
   if (!isPublicBucket(settings, name)) return "applied";
-  const download: SourceRequest | undefined = publicKey ? { method: "HEAD", path: `${name}/${publicKey}` } : undefined;
+  const download = publicKey ? downloadOf(bucket, publicKey) : undefined;
   const allowing = policyInEffect(settings, name).filter(({ denies }) => !denies);
   const ofAbsentObject = absentObjectUnder(name, allowing);
   const requests = [download ?? ofAbsentObject, ...listingsUnder(bucket)];
@@ -45,7 +64,11 @@ export async function tryPolicy(source: Source, bucket: SourceBucket, publicKey?
   let verdict: PolicyVerdict = probes.length > 0 ? "applied" : "unknown";
   const headers = headersWantedBy(policyInEffect(settings, name));
   for (const probe of probes) {
-    if ((await answerToAnonymous(source, { ...probe, headers })) !== "refused") continue;
+    const answer =
+      probe === download
+        ? await answerToDownload(source, probe)
+        : await answerToAnonymous(source, { ...probe, headers });
+    if (answer !== "refused") continue;
     // Without the permission to list, Amazon also refuses an absent object.
     const mayBeExpected = dependsOnSender(bucket) || probe === ofAbsentObject;
     if (!mayBeExpected) return "refused";
@@ -107,24 +130,50 @@ function uploadListingsUnder(bucket: string, allowing: readonly Statement[]): So
   return isAllowed ? [{ path: bucket, query: { uploads: "", "max-uploads": "1" } }] : [];
 }
 
+/** `absent`: the request was allowed, but there is no such object. */
 type Answer = "served" | "absent" | "refused";
 
-/** `absent`: the request was allowed, but there is no such object. Rejects if the answer is unknown. */
+/**
+ * Asks for an object without an access key. A proxy may answer with its login page and the status 200, even for a
+ * single folder, so only an answer with the object's ETag counts as served. Rejects if the answer is unknown.
+ */
+export async function answerToDownload(
+  source: Source,
+  { path, headers }: SourceRequest,
+  listedEtag?: string | null,
+): Promise<Answer> {
+  const request = { method: "HEAD", path, headers: { ...headers, "accept-encoding": "identity" } } as const;
+  const served = await send(source, request);
+  if (typeof served === "string") return served;
+  if (listedEtag && unquoted(served.etag) === listedEtag) return "served";
+  // The object may have changed since it was listed. If it has no ETag, only its size tells it from a login page.
+  try {
+    const { headers: signed } = await source.connection.read(request);
+    const hasSameEtag = unquoted(served.etag) === unquoted(signed.etag);
+    return hasSameEtag && served["content-length"] === signed["content-length"] ? "served" : "refused";
+  } catch (error) {
+    if (hasStatus(error, 400, 403, 404)) return "refused";
+    throw error;
+  }
+}
+
+/** For listings and absent objects, which have no ETag. Rejects if the answer is unknown. */
 export async function answerToAnonymous(source: Source, request: SourceRequest): Promise<Answer> {
   const answer = await send(source, request);
-  if (answer !== "served") return answer;
+  if (typeof answer === "string") return answer;
   // A proxy may answer with its login page and the status 200. It then does so for an object that does not exist, too.
   const [bucket] = request.path.split("/");
   const ofAbsentObject = await send(source, { method: "HEAD", path: `${bucket}/${ABSENT_KEY}` });
-  return ofAbsentObject === "served" ? "refused" : "served";
+  return typeof ofAbsentObject === "string" ? "served" : "refused";
 }
 
-async function send(source: Source, request: SourceRequest): Promise<Answer> {
+/** Resolves with the headers of a successful response. */
+async function send(source: Source, request: SourceRequest): Promise<IncomingHttpHeaders | "absent" | "refused"> {
   try {
     const response = await source.connection.open({ ...request, isAnonymous: true });
     if (request.method === "HEAD") response.resume();
     else response.destroy();
-    return "served";
+    return response.headers;
   } catch (error) {
     // Where accounts have their own bucket names, an anonymous client finds no bucket.
     if (hasStatus(error, 404) && error.code === "NoSuchKey") return "absent";

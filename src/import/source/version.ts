@@ -1,12 +1,17 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { inOrder } from "../../core/async/concurrently.ts";
 import type { Acl, Lock, Retention } from "../../metadata/object-version.ts";
-import { type Attributes, descriptionDigestOf, type VersionIdentity } from "../../protocol/import.ts";
+import {
+  type Attributes,
+  descriptionDigestOf,
+  type StoredVersion,
+  type VersionIdentity,
+} from "../../protocol/import.ts";
 import { tagsInXml } from "../../s3/attributes/tags.ts";
 import { parseXml } from "../../s3/xml.ts";
 import { descriptionIn, lockIn, type ObjectHeaders } from "../../takeover/headers.ts";
 import { grantsIn, PUBLIC_READ } from "./acl.ts";
-import { dependsOnSender, isUnderPolicy } from "./anonymous.ts";
+import { answerToDownload, dependsOnSender, isUnderPolicy } from "./anonymous.ts";
 import { hasStatus, isAbsent, type SourceRequest } from "./connection.ts";
 import { type ListedVersion, unquoted } from "./listing.ts";
 import type { Source } from "./server.ts";
@@ -55,7 +60,16 @@ export class SourceVersion {
   async open(method: "GET" | "HEAD"): Promise<OpenedVersion> {
     const asked = { "x-amz-checksum-mode": "ENABLED", "accept-encoding": "identity" };
     const open = (request: SourceRequest) => this.source.connection.open({ ...request, method, headers: asked });
-    const content = await this.ask(open).catch(explain);
+    let content: IncomingMessage;
+    try {
+      content = await this.ask(open);
+    } catch (error) {
+      if (method !== "HEAD" || !hasStatus(error, 404)) return explain(error);
+      // If a version was overwritten while versioning was suspended, versitygw finds it only for GET.
+      const download = await this.open("GET");
+      download.content.destroy();
+      return download;
+    }
     const { etag, "content-length": sizeBytes = this.listed.sizeBytes } = content.headers;
     // Servers make up the ETags of folders, and those that their listings lack.
     const hasSameEtag = unquoted(etag) === this.listed.etag || this.listed.etag === "" || sizeBytes === "0";
@@ -75,13 +89,15 @@ export class SourceVersion {
   }
 
   /**
-   * Whether the type, headers or metadata differ from a stored digest. A copy onto itself changes them and keeps the
+   * Whether the type, headers or metadata differ from the stored ones. A copy onto itself changes them and keeps the
    * ETag, so only the date can show it in a listing. A date in whole seconds can't be relied on for that: it misses a
-   * copy within the same second, and versitygw does not renew it at all. Only such a version costs a request.
+   * copy within the same second, and versitygw does not renew it at all. So a version costs a request unless its
+   * date is exact and unchanged.
    */
-  async hasOtherDescription(digest: string | undefined): Promise<boolean> {
+  async hasOtherDescription({ description: digest, modifiedMs }: StoredVersion): Promise<boolean> {
     const hasExactDate = this.source.isMinio || this.listed.modifiedMs % 1_000 !== 0;
-    if (hasExactDate || digest === undefined) return false;
+    const isUnchanged = hasExactDate && modifiedMs === this.listed.modifiedMs;
+    if (isUnchanged || digest === undefined) return false;
     const differs = (headers: ObjectHeaders) => descriptionDigestOf(descriptionIn(headers, undefined)) !== digest;
     if (!differs(await this.headers())) return false;
     // The stored description is that of a download, to which a server may add other headers than to HEAD.
@@ -176,12 +192,10 @@ export class SourceVersion {
     // If the policy refuses this command for its address, that says nothing about the object.
     const isTestable = isGranted || (isCovered && !dependsOnSender(this.bucket));
     if (!this.listed.isLatest || !isTestable) return undefined;
-    try {
-      await this.source.connection.read({ path: this.request.path, method: "HEAD", isAnonymous: true });
-      return isCovered && !(isGranted && dependsOnSender(this.bucket)) ? undefined : "public-read";
-    } catch (error) {
-      return hasStatus(error, 400, 401, 403) ? "private" : explain(error);
-    }
+    const answer = await answerToDownload(this.source, { path: this.request.path }, this.listed.etag);
+    if (answer === "absent") throw new ChangedMeanwhile();
+    if (answer === "refused") return "private";
+    return isCovered && !(isGranted && dependsOnSender(this.bucket)) ? undefined : "public-read";
   }
 
   private subresource(name: string): Promise<string | undefined> {

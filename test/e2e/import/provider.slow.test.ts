@@ -200,6 +200,25 @@ describe("at one address", () => {
     expect(await keysIn(`${name}-gone`)).toEqual(["a"]);
   });
 
+  test.each<[string, (first: HostedBucket, second: HostedBucket) => unknown, (() => Promise<unknown>)?]>([
+    ["cask's bucket has versioning", (first) => Object.assign(first.settings, { versioning: versioning("Enabled") })],
+    ["it has another policy", (_first, second) => Object.assign(second.settings, { policy: publicPolicy() })],
+    ["it has other lifecycle rules", (_first, second) => Object.assign(second.settings, { lifecycle: LIFECYCLE })],
+    ["the bucket is switched", () => undefined, () => inCask.send(`PUT /${name}/a?tagging`, tagging("client"))],
+  ])("a gateway without any unchanged object changes nothing if %s", async (_title, prepare, useInCask = undefined) => {
+    provider.serverName = "VERSITYGW";
+    const second = provider.add(name, { a: "staging", b: "staging" });
+    prepare(provider.add(name, { a: "production" }), second);
+    await importFully(provider, cask);
+    await useInCask?.();
+    provider.accounts.get(ROOT.name)?.set(name, second);
+    provider.servesAnonymously = true;
+    expect((await importPartly(provider, cask, "--delete")).output).toContain(`${name}: cask has imported a bucket`);
+    expect(await keysIn()).toEqual(["a"]);
+    expect(await bodyOf("a")).toBe("production");
+    expect(await hasSetting("policy")).toBe(false);
+  });
+
   test("a second account neither changes nor deletes the buckets of the first", async () => {
     provider.add(name, { logo: "shop", photo: "shop" }, "shop");
     provider.add(`${name}-other`, { invoice: "shop" }, "shop");
@@ -323,6 +342,29 @@ describe("the final comparison", () => {
     expect(await anonymousStatusOf("/site/index.html")).toBe(403);
   });
 
+  test.each([
+    ["refuses", failure(403, "AccessDenied")],
+    ["answers with a login page", { status: 200, body: "Log in" }],
+  ])("names a folder that is public in cask, but for which a proxy %s", async (_title, answer) => {
+    const condition = { StringLike: { "aws:Referer": "https://example.com/*" } };
+    const bucket = provider.add(name, { a: "1", "internal/pay": "1" });
+    bucket.settings["policy"] = forEverybody(allow("GetObject", `${name}/*`, condition));
+    provider.servesAnonymously = true;
+    provider.intercept = (asked) => {
+      if (asked.key.startsWith("internal/") && !asked.headers.authorization) return answer;
+      return refuseAnonymous(asked, !asked.headers.referer);
+    };
+    // The policy is tried with an object that the proxy lets through.
+    const { objects } = bucket;
+    objects.delete("internal/pay");
+    await importFully(provider, cask);
+    objects.set("internal/pay", { body: "1" });
+    const { output, totals } = await importPartly(provider, cask);
+    expect(output).toMatch(/internal\/pay: it is public in cask.*narrow the bucket policy/);
+    expect(output).not.toContain("rclone");
+    expect(totals.differences).toBe(1);
+  });
+
   test("that can't list the source is no success", async () => {
     provider.add(name, { a: "1" });
     provider.intercept = ({ query }) => (query.has("max-keys") ? failure(403, "AccessDenied") : undefined);
@@ -375,7 +417,7 @@ describe("what deletes or publishes", () => {
   });
 
   test("keeps a policy that it has brought, if it can't try it again", async () => {
-    const condition = { StringLike: { "aws:Referer": "https://example.com/*" } };
+    const condition = { IpAddress: { "aws:SourceIp": "127.0.0.0/8" } };
     provider.add(name, { a: "1" }).settings["policy"] = forEverybody(allow("GetObject", `${name}/*`, condition));
     provider.servesAnonymously = true;
     await importFully(provider, cask);
@@ -414,6 +456,23 @@ describe("what deletes or publishes", () => {
     bucket.settings["policy"] = publicPolicy();
     await importPartly(provider, cask);
     expect(await anonymousStatusOf("/a")).toBe(403);
+  });
+
+  test.each([
+    ["a login page", { status: 200, body: "Log in" }],
+    ["a redirect", { status: 302, headers: { location: "/login" } }],
+  ])("keeps a public-read object private if anonymous clients get %s", async (_title, answer) => {
+    const grantee = "<Grantee><URI>http://acs.amazonaws.com/groups/global/AllUsers</URI></Grantee>";
+    const grants = `<AccessControlList><Grant>${grantee}<Permission>READ</Permission></Grant></AccessControlList>`;
+    const object = { body: "1", subresources: { acl: `<AccessControlPolicy>${grants}</AccessControlPolicy>` } };
+    provider.add(name).objects.set("open", object).set("guarded", object);
+    provider.servesAnonymously = true;
+    provider.intercept = (asked) =>
+      asked.key === "guarded" && !asked.headers.authorization ? answer : refuseAnonymous(asked, asked.key !== "open");
+    await importFully(provider, cask);
+    expect(await bodyOf("guarded")).toBe("1");
+    expect(await anonymousStatusOf("/guarded")).toBe(403);
+    expect(await anonymousStatusOf("/open")).toBe(200);
   });
 
   test("publishes an empty bucket that the source serves", async () => {
@@ -559,6 +618,23 @@ describe("every listed object arrives or is named", () => {
       "-versioned/a (version v1): the source has rewritten",
     );
     expect((await cask.s3.headObject({ Bucket: name, Key: "a" })).Metadata).toEqual({ scan: "bad" });
+  });
+
+  test("a version with new metadata and a new exact date is named, with advice that rclone follows", async () => {
+    const { objects, settings } = provider.add(name);
+    settings["versioning"] = versioning("Enabled");
+    objects.set("a", { body: "1", modified: "2024-05-06T07:08:09.123Z" });
+    await importFully(provider, cask);
+    objects.set("a", { body: "1", modified: "2024-05-06T07:08:10.456Z", headers: { "content-type": "image/png" } });
+    expect((await importPartly(provider, cask)).output).toMatch(/the source has rewritten.*rclone --ignore-times/);
+  });
+
+  test("a repeat accepts a version that the source finds for GET, but not for HEAD", async () => {
+    provider.add(name, { a: "1" }).settings["versioning"] = versioning("Enabled");
+    await importFully(provider, cask);
+    provider.intercept = ({ method, query }) =>
+      method === "HEAD" && query.has("versionId") ? { status: 404 } : undefined;
+    await importFully(provider, cask);
   });
 
   test("a lock that the access key may not read stays, and is named", async () => {
