@@ -19,7 +19,7 @@ const PROGRESS_EVERY_MS = 5_000;
 const SEMI_SPACE_BYTES = 8 * MIB;
 
 const IF_UNEQUAL =
-  "That is expected while applications write to the source. Copy the objects that the last run still names with rclone.";
+  "That is expected while applications write to the source. If the last run still names an object, copy it with rclone, unless its line says otherwise.";
 
 export interface ImportCommandOptions {
   readonly address: string;
