@@ -187,7 +187,9 @@ function openDriveSockets({ config, urls, isNamed }: OpenMachine, log: Logger): 
     process.once("exit", () => isPrivateFolder(folder) && rmSync(folder, { recursive: true, force: true }));
     return { folder, urls };
   }
-  const problem = "neither /dev/shm nor /tmp can hold the sockets between the drives: set TMPDIR to a writable folder";
+  const problem =
+    "neither /dev/shm nor /tmp can hold the sockets between the drives: " +
+    "set TMPDIR to a short path to which only this user can write";
   if (!isNamed) throw cannotStart(problem);
   log.warn({}, `${problem}. Until then, the drives connect with TLS, which is slower`);
   return undefined;
