@@ -31,7 +31,7 @@ export interface Machine {
 }
 
 interface PeerDependencies {
-  readonly machine: Pick<Machine, "address">;
+  readonly machine?: Pick<Machine, "address">;
   readonly config: Config;
   readonly nodeSecret: () => string;
   readonly authorities: string[] | undefined;
@@ -47,7 +47,7 @@ export const thisMachine: Machine = {
   pause: () => setImmediate(),
   makeTables: makeTablesInThread,
   bindGossipPort,
-  makeClient: (parts) => new NodeClient({ ...parts, driveSockets: parts.machine.address?.driveSockets }),
+  makeClient: (parts) => new NodeClient({ ...parts, driveSockets: parts.machine?.address?.driveSockets }),
   makePeer,
 };
 
@@ -68,7 +68,7 @@ async function bindGossipPort(config: Config) {
 function makePeer(info: NodeInfo, parts: PeerDependencies): RemotePeer {
   const { config, nodeSecret, authorities, clock, random } = parts;
   const { uuid, base_url: baseUrl } = info;
-  const driveSockets = parts.machine.address?.driveSockets;
+  const driveSockets = parts.machine?.address?.driveSockets;
   if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, driveSockets, clock });
   // Go nodes need the secret itself. It is sent only with plaintext gossip, where each member has shown it already.
   const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;
