@@ -291,7 +291,7 @@ describe("a service account", () => {
     await admin("DELETE remove-user?accessKey=ann");
     await restore(options());
     expect(await reads(JOB)).toEqual([200, 403]);
-    expect(onProblem.mock.calls).toEqual([[expect.stringContaining("belongs to the user ann of the backup")]]);
+    expect(onProblem.mock.calls).toEqual([[expect.stringContaining("user ann, its parent, is not the saved one")]]);
   });
 });
 

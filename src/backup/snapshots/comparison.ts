@@ -121,7 +121,8 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
     if (found?.id === saved.id && !saved.version) isSameCluster = true;
     if (mayBeGoneByDesign(saved, settings.get(bucket), now)) continue;
     losses.add(bucket, sizeOf(saved), found ? sizeOf(found) : null);
-    const isUnchanged = found !== null && isDeepStrictEqual(found.contents, saved.contents);
+    // Re-encryption changes the stored contents of a version, but neither its id nor what clients read.
+    const isUnchanged = found !== null && (found.id === saved.id || isDeepStrictEqual(found.contents, saved.contents));
     changes.add(bucket, sizeOf(saved), isUnchanged ? sizeOf(saved) : null);
   }
   const isIncomplete = losses.exceed(1 / 10);
