@@ -2,8 +2,8 @@ type Edit = readonly [file: string, from: string, to: string];
 
 const NO_GUARD: Edit = [
   "backup/restoring/access-guard.ts",
-  "if (haveSameAccess(saved, present)) return;",
-  "if (saved) return;",
+  ".filter((settings) => !haveSameAccess(settings, present))",
+  ".filter(() => false)",
 ];
 
 const NO_CONSENSUS: Edit = ["metadata/update-record.ts", "!replicator.isAlone &&", "false &&"];
