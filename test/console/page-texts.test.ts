@@ -338,7 +338,7 @@ test.each<[string, () => Html]>([
     () =>
       healthSection(
         stub({
-          survey: surveyOf("abC", 2),
+          survey: surveyOf("abC", { writeQuorum: 2 }),
           blobs: { count: 5_000, bytes: 2_048, estimated: true },
           status: {
             ...STATUS,

@@ -4,8 +4,8 @@ import type { Survey } from "../../../src/serving/status/survey.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { changed, surveyOf } from "../../support/fakes/surveys.ts";
 
-/** Retires machine a. `report`: that of each running node. */
-async function progressOf(survey: Survey, report: object = {}, force = false) {
+/** Retires machine a, and adds the ids of the removed nodes to the result. Each running node sends `report`. */
+async function retire(survey: Survey, { report = {}, force = false } = {}) {
   const nodes = survey.nodes.map(({ uuid, isUp }) => ({ uuid, live: isUp, writeable: isUp, peer: {} }));
   const view = { nodes, node: (uuid: string) => nodes[Number(uuid)], replication: 3, disagreements: [] };
   const removed: string[] = [];
@@ -20,47 +20,53 @@ async function progressOf(survey: Survey, report: object = {}, force = false) {
   return { ...progress, removed };
 }
 
-/** Returns the state, and the nodes that were removed. */
-async function retire(...args: Parameters<typeof progressOf>): Promise<string> {
-  const { state, removed } = await progressOf(...args);
-  return [state, ...removed].join(" ");
-}
-
 test("removes a machine that is down, but risks data only with force", async () => {
-  const down = surveyOf("AAbbcc", 2, true, ["5"]);
-  expect(await retire(down)).toBe("done 0 1");
+  const down = surveyOf("AAbbcc", { writeQuorum: 2, needsMajority: true, learners: ["5"] });
+  expect(await retire(down)).toMatchObject({ state: "done", removed: ["0", "1"] });
   await expect(retire(changed(down, "0", { spread: 1 }))).rejects.toThrow("--force");
-  expect(await retire(changed(down, "0", { spread: 1 }), {}, true)).toBe("done 0 1");
+  expect(await retire(changed(down, "0", { spread: 1 }), { force: true })).toMatchObject({
+    state: "done",
+    removed: ["0", "1"],
+  });
 });
 
 test("removes the dead nodes of a running machine, and ends when all nodes know that the rest is drained", async () => {
-  expect(await retire(surveyOf("aAbcd", 2, true))).toBe("draining 1");
-  const draining = changed(surveyOf("abcd", 2), "0", { isDraining: true });
-  const drain = { state: "done" };
-  expect(await retire(draining, { drain, removable: [] })).toBe("draining");
-  expect(await retire(draining, { drain, removable: ["0"] })).toBe("done");
+  expect(await retire(surveyOf("aAbcd", { writeQuorum: 2, needsMajority: true }))).toMatchObject({
+    state: "draining",
+    removed: ["1"],
+  });
+  const draining = changed(surveyOf("abcd", { writeQuorum: 2 }), "0", { isDraining: true });
+  const drained = (removable: string[]) => ({ report: { drain: { state: "done" }, removable } });
+  expect(await retire(draining, drained([]))).toMatchObject({ state: "draining", removed: [] });
+  expect(await retire(draining, drained(["0"]))).toMatchObject({ state: "done", removed: [] });
 });
 
 test("refuses a drain that can never end", async () => {
-  await expect(retire(surveyOf("aabc", 2))).rejects.toThrow("Add a node first");
-  await expect(retire(changed(surveyOf("abcd", 2), "1", { isDraining: true }))).rejects.toThrow("Add a node first");
-  await expect(retire(changed(surveyOf("abcd", 2), "0", { isFailing: true }))).rejects.toThrow("refuses writes");
+  await expect(retire(surveyOf("aabc", { writeQuorum: 2 }))).rejects.toThrow("Add a node first");
+  await expect(retire(changed(surveyOf("abcd", { writeQuorum: 2 }), "1", { isDraining: true }))).rejects.toThrow(
+    "Add a node first",
+  );
+  await expect(retire(changed(surveyOf("abcd", { writeQuorum: 2 }), "0", { isFailing: true }))).rejects.toThrow(
+    "refuses writes",
+  );
 });
 
 test("refuses a drain that does not fit unless it is forced, and warns of that and of a dead machine's data", async () => {
   const withRoom = (roomBytes: number) => ({
-    space: { replicas: 30, extraReplicas: 0, reclaimableBytes: 0, roomBytes },
+    report: { space: { replicas: 30, extraReplicas: 0, reclaimableBytes: 0, roomBytes } },
   });
-  const running = surveyOf("abcd", 2);
+  const running = surveyOf("abcd", { writeQuorum: 2 });
   const warning = expect.stringContaining("lack about 30 bytes");
-  expect(await progressOf(running, withRoom(100))).toMatchObject({ state: "draining", warning: undefined });
-  await expect(progressOf(running, withRoom(90))).rejects.toThrow("does not fit");
-  expect(await progressOf(running, withRoom(90), true)).toMatchObject({ state: "draining", warning });
-  expect(await progressOf(surveyOf("Abcd", 2), withRoom(90))).toMatchObject({ state: "done", warning });
+  expect(await retire(running, withRoom(100))).toMatchObject({ state: "draining", warning: undefined });
+  await expect(retire(running, withRoom(90))).rejects.toThrow("does not fit");
+  expect(await retire(running, { ...withRoom(90), force: true })).toMatchObject({ state: "draining", warning });
+  expect(await retire(surveyOf("Abcd", { writeQuorum: 2 }), withRoom(90))).toMatchObject({ state: "done", warning });
 });
 
 test("warns if fewer than three machines remain", async () => {
-  expect((await progressOf(surveyOf("aabbcc", 2, true))).warning).toContain("leaves 2 machines");
+  expect((await retire(surveyOf("aabbcc", { writeQuorum: 2, needsMajority: true }))).warning).toContain(
+    "leaves 2 machines",
+  );
 });
 
 test("finds a machine by id, host or URL, with those of its nodes that have no machine id", () => {

@@ -334,7 +334,9 @@ describe("notices", () => {
   test("suggests removing a dead member only if that loses no data", () => {
     const status = statusOf({ members: [member({ uuid: "c", base_url: "http://c", state: "dead" })] });
     const adviceWith = (zones: string) =>
-      noticesOf(status, surveyOf(zones, 2, true)).find(({ text }) => text.includes("has not responded"))?.text;
+      noticesOf(status, surveyOf(zones, { writeQuorum: 2, needsMajority: true })).find(({ text }) =>
+        text.includes("has not responded"),
+      )?.text;
     expect(adviceWith("abC")).toContain("cask remove c");
     expect(adviceWith("aBC")).toContain("follow docs/recovery.md");
     expect(adviceWith("aBC")).not.toContain("cask remove");

@@ -11,26 +11,39 @@ function send(from: MetadataTable, to: MetadataTable): void {
   to.apply([...from.changes(to.versionVector())], stub({ seen: from.versionVector(), purged: {} }));
 }
 
+const BATCH_COUNT = 10;
+
+/** Deletes the object, and removes its blobs as the garbage collector does. The ended row remains. */
+function deleteAndCollect(table: MetadataTable, nowMs: number): void {
+  table.remove(ROW.bucket, ROW.name);
+  const due = table.beginRemoval(nowMs, BATCH_COUNT);
+  table.endRemoval(due.map(({ id }) => id));
+}
+
+/** Drops the ended rows, as happens once every member has them, and returns their number. */
+function purgeEndedRows(table: MetadataTable, nowMs: number): number {
+  return table.purge(nowMs, table.versionVector(), BATCH_COUNT);
+}
+
 /** `peer` has garbage-collected a version that `holder` has rebuilt from its footer. */
 function openNodes() {
   const peer = Object.assign(openTable(":memory:", "peer"), { nowMs: 100 });
   const holder = Object.assign(openTable(":memory:", "holder"), { nowMs: 100 });
   peer.publish(ROW.id, FOUND);
-  peer.remove(ROW.bucket, ROW.name);
-  peer.endRemoval(peer.beginRemoval(peer.nowMs, 10).map(({ id }) => id));
-  holder.restore(FOUND);
+  deleteAndCollect(peer, peer.nowMs);
+  holder.restore(FOUND); // as a rebuild does
   return { peer, holder, deletions: () => HASHES.map((hash) => peer.deletionOf(hash)) };
 }
 
-test("a node accepts collected blobs again when it stores their live row", () => {
+test("a rebuilt row makes its collected blobs acceptable again on a node that has purged the deletion", () => {
   const { peer, holder, deletions } = openNodes();
-  expect(peer.purge(peer.nowMs, peer.versionVector(), 10)).toBe(1);
+  expect(purgeEndedRows(peer, peer.nowMs)).toBe(1);
   expect(deletions()).toEqual(["collected", "collected"]);
   send(holder, peer);
   expect(deletions()).toEqual([null, null]);
 });
 
-test("a live copy of a row that has ended on this node revives nothing", () => {
+test("a deletion that this node still has wins over a rebuilt row, and its blobs stay collected", () => {
   const { peer, holder, deletions } = openNodes();
   send(holder, peer);
   peer.reviveBlobs(ROW.id);

@@ -3,7 +3,7 @@ import { impactOf } from "../../../src/serving/status/impact.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { changed, surveyOf } from "../../support/fakes/surveys.ts";
 
-const THREE = surveyOf("aabbcc", 2, true, ["5"]);
+const THREE = surveyOf("aabbcc", { writeQuorum: 2, needsMajority: true, learners: ["5"] });
 const ALL = "012345";
 
 test.each([
@@ -22,24 +22,28 @@ test.each([
     changed(THREE, "0", { spread: undefined, isCaughtUp: false }),
     { blobs: "unknown", isHarmless: false },
   ],
-  ["it has just died", surveyOf("AAbbcc", 2, true, ["5"]), { isHarmless: true }],
+  [
+    "it has just died",
+    surveyOf("AAbbcc", { writeQuorum: 2, needsMajority: true, learners: ["5"] }),
+    { isHarmless: true },
+  ],
 ])("judges the loss of a machine when %s", (_, cluster, expected) => {
   expect(impactOf(cluster, ["0", "1"])).toMatchObject(expected);
 });
 
 test.each([
-  ["one machine", surveyOf("aaa", 2), 0],
-  ["two machines", surveyOf("aabb", 2, true), 0],
-  ["a quorum of all", surveyOf("abc", 3), 0],
-  ["a spare read-only node", changed(surveyOf("abcd", 2), "0", { acceptsBlobs: false }), 0],
-  ["a needed read-only node", changed(surveyOf("abc", 2), "0", { acceptsBlobs: false }), 1],
+  ["one machine", surveyOf("aaa", { writeQuorum: 2 }), 0],
+  ["two machines", surveyOf("aabb", { writeQuorum: 2, needsMajority: true }), 0],
+  ["a quorum of all", surveyOf("abc", { writeQuorum: 3 }), 0],
+  ["a spare read-only node", changed(surveyOf("abcd", { writeQuorum: 2 }), "0", { acceptsBlobs: false }), 0],
+  ["a needed read-only node", changed(surveyOf("abc", { writeQuorum: 2 }), "0", { acceptsBlobs: false }), 1],
   ["changing voters", { ...THREE, areVotersChanging: true }, 1],
 ])("waits only for what can improve: %s", (_, cluster, count) => {
   expect(reasonsToWait(cluster, cluster.machines)).toHaveLength(count);
 });
 
 test("two drives may hold the only replicas of a blob whose repair waits for space", () => {
-  const cluster = changed(surveyOf("abcde", 2), ALL, { spread: 2 });
+  const cluster = changed(surveyOf("abcde", { writeQuorum: 2 }), ALL, { spread: 2 });
   expect(impactOf(changed(cluster, "0", { waitsForSpace: true }), ["0", "1"]).blobs).toBe("lost");
 });
 
@@ -53,7 +57,10 @@ test("in random clusters, safe means that every possible set of holders keeps a 
     const zones = Array.from({ length: 3 + below(4) }, () => "abcd"[below(4)]).join("");
     const spread = Math.min(1 + below(3), new Set(zones).size);
     const isCaughtUp = below(2) === 0;
-    const atRest = changed(surveyOf(zones, 1 + below(3), below(2) === 0), ALL, { spread, isCaughtUp });
+    const atRest = changed(surveyOf(zones, { writeQuorum: 1 + below(3), needsMajority: below(2) === 0 }), ALL, {
+      spread,
+      isCaughtUp,
+    });
     const cluster = changed(atRest, String(below(10)), { isRebuilding: true, hasMetadata: false });
     const without = [0, 1, 2].slice(below(3)).map(() => String(below(zones.length)));
     const impact = impactOf(cluster, without);

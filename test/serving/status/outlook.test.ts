@@ -14,7 +14,7 @@ test.each([
 ])(
   "says what a failure does to the nodes %s with a quorum of %i (majority: %s)",
   (zones, needed, majority, expected) => {
-    expect(outlook(zones, needed, majority)).toMatch(expected);
+    expect(outlook(zones, { writeQuorum: needed, needsMajority: majority })).toMatch(expected);
   },
 );
 
@@ -23,10 +23,12 @@ test.each([
   ["aabb", 2],
   ["abcd", 2],
 ])("advises no majority for the nodes %s with a quorum of %i", (zones, needed) => {
-  expect(outlook(zones, needed)).not.toContain("CASK_NAMES_QUORUM");
+  expect(outlook(zones, { writeQuorum: needed })).not.toContain("CASK_NAMES_QUORUM");
 });
 
 test("counts only voters, so it advises a majority for unequal machines too", () => {
-  expect(outlook("aaaabc", 2)).toContain("CASK_NAMES_QUORUM");
-  expect(outlook("aaaabc", 2, true, ["1", "2", "3"])).toBe("If any one zone fails now, clients are still served.");
+  expect(outlook("aaaabc", { writeQuorum: 2 })).toContain("CASK_NAMES_QUORUM");
+  expect(outlook("aaaabc", { writeQuorum: 2, needsMajority: true, learners: ["1", "2", "3"] })).toBe(
+    "If any one zone fails now, clients are still served.",
+  );
 });

@@ -1,8 +1,18 @@
 import type { NodeState } from "../../../src/serving/status/impact.ts";
 import type { Survey } from "../../../src/serving/status/survey.ts";
 
-/** A cluster at rest. `zones`: a letter for each node's machine. A capital one is down. `learners`: their positions. */
-export function surveyOf(zones = "a", writeQuorum = 1, needsMajority = false, learners: string[] = []): Survey {
+interface Quorums {
+  readonly writeQuorum?: number;
+  readonly needsMajority?: boolean;
+  /** The ids of the nodes that don't vote. */
+  readonly learners?: readonly string[];
+}
+
+/**
+ * A cluster at rest. `zones` has a letter for each node, which names its machine, and is a capital if the node is down.
+ * A node's id is its position.
+ */
+export function surveyOf(zones = "a", { writeQuorum = 1, needsMajority = false, learners = [] }: Quorums = {}): Survey {
   const nodes = [...zones.toLowerCase()].map((zone, i, all) => ({
     uuid: String(i),
     zone,
