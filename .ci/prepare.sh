@@ -5,7 +5,8 @@
 tool_options=("$@")
 # Later runs reuse the folder, until a pinned version or the Python that its environment links to changes.
 tools_id=$({ cat .ci/install-tools; python3 -VV; echo "$@"; } | sha256sum | cut -c1-16)
-tools=${XDG_CACHE_HOME:-$HOME/.cache}/cask-ci/$tools_id
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/cask-ci
+tools=$cache/$tools_id
 export PATH="$tools/python/bin:$tools/conda/bin:$tools/go:$PATH"
 export ALLOWED_SKIPS=.ci/allowed-skips
 # "npm ci" builds, so the tests and the campaigns need not.
@@ -16,6 +17,8 @@ own_go_flags=$(go env GOFLAGS 2>/dev/null || true)
 export GOFLAGS="$own_go_flags '-gcflags=all=-N -l -dwarf=false' '-ldflags=-s -w'"
 
 summary=""
+progress=""
+stage_count=0
 trap 'printf "\n%s%5d s  in all\n" "$summary" "$SECONDS"' EXIT
 
 # stage NAME COMMAND...: the first stage that fails ends the run.
@@ -23,12 +26,38 @@ stage() {
   local name=$1
   local started=$SECONDS
   local status=0
+  local line
   shift
+  if [ -n "$progress" ]; then
+    stage_count=$((stage_count + 1))
+    line=$(sed -n "${stage_count}p" "$progress")
+    if [ -n "$line" ]; then
+      summary+="$line (passed in an earlier run)"$'\n'
+      return
+    fi
+  fi
   printf '\n=== %s\n' "$name"
   "$@" || status=$?
   [ "$status" = 0 ] || name="$name: FAILED"
-  summary+=$(printf '%5d s  %s' $((SECONDS - started)) "$name")$'\n'
+  line=$(printf '%5d s  %s' $((SECONDS - started)) "$name")
+  summary+=$line$'\n'
   [ "$status" = 0 ] || exit "$status"
+  [ -z "$progress" ] || echo "$line" >>"$progress"
+}
+
+# keep_progress ARGUMENTS...: records a line for each later stage that passes, and skips the stages that an unfinished run has
+# recorded. That run must have had the same arguments and the same files, because a stage shows nothing about other code.
+keep_progress() {
+  local id
+  id=$({
+    echo "$@"
+    git rev-parse HEAD
+    git diff --binary HEAD
+    git ls-files -z --others --exclude-standard | xargs -0 -r sha256sum
+  } | sha256sum | cut -c1-16)
+  progress=$cache/progress-$id
+  touch "$progress"
+  echo "To start again from the first stage, delete $progress"
 }
 
 install_tools() {
