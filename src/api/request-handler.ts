@@ -146,7 +146,8 @@ function handle({ contexts, app }: MainPort, req: IncomingMessage, res: ServerRe
 function authorize(contexts: MainPortContexts, { req, res, found, route, fail }: Routed, doubt: unknown): boolean {
   const { files: context, pages, browsers } = contexts;
   try {
-    if (CLIENT_ROUTES.has(route) && browsers.permit(req, res)) return false;
+    const wasPreflight = CLIENT_ROUTES.has(route) && browsers.permit(req, res);
+    if (wasPreflight) return false;
     if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
     context.access.checkRoute(req, found);
   } catch (refusal) {
@@ -189,7 +190,7 @@ function redirectsToBuckets({ access }: BaseContext, req: IncomingMessage): bool
 
 /**
  * Returns the bytes that the fast path may send. For blobs that `getBlob` may refuse, null hands the request over to
- * it.
+ * it. Those are deleted blobs, and the blobs of objects, which end with a footer and are subject to their bucket's access.
  */
 function servableBytes({ objects }: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
   if (opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key)) return opened.bytes;

@@ -30,7 +30,10 @@ export interface RestoreResult extends RestoredState {
   readonly problems: number;
 }
 
-/** Stores what a saved state has and the cluster lacks. */
+/**
+ * Stores what a saved state has and the cluster lacks. Only `replace` overwrites objects, and only `rollbackAccess`
+ * brings back access that was taken away: `chooseLimit` finds the later state that limits it otherwise.
+ */
 export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   const blob = blobNamedBy(options);
   if (blob) return restoreOneBlob(blob, options);

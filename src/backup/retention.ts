@@ -79,8 +79,9 @@ export interface PlanOptions {
  * - the snapshots of other clusters. A cluster that has lost all its disks is another cluster, and its first snapshot
  *   is empty.
  *
- * Ages count from the new snapshot and not from a clock. So a backup that has not run for months does not expire
- * meanwhile.
+ * Ages count from the date of the new snapshot, not from the present. So a backup that has not run for months does not
+ * expire meanwhile. Once it runs again, though, the last snapshot from before that pause is old, and if no loss was
+ * noticed (`snapshots/comparison.ts`), only the rules keep it beyond the second new one.
  */
 export function planRemoval(
   { catalog, changes, blobLists }: IndexFiles,

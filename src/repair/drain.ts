@@ -51,11 +51,16 @@ export interface DrainOptions extends Services {
  * - Another node could trim its replica, relying on this one. So a draining node vouches for nothing.
  * - A node that has vouched could leave. So a pass counts only if the ring is the same at its end, and even a finished
  *   drain starts over when the ring changes.
+ *
+ * A vouch says that a node has just read its replica, and that it is on another volume than this one. Once a drain has
+ * finished, the operator may destroy the disk at any moment, so whatever the others lose afterwards is an ordinary loss.
+ * The mark of `markDrained` therefore stays when a drain starts over. Otherwise the removal of a retired machine's
+ * first drive would take it from the other drives, which would then stay members after they have stopped.
  */
 export class Drain {
   private readonly options: DrainOptions;
   private next: Key | undefined = FIRST_KEY;
-  /** Blobs that enough other nodes have confirmed since the drain began. */
+  /** Blobs that enough other nodes have confirmed in this pass. */
   private vouched = 0;
   private lacking = 0;
   private done = false;

@@ -44,6 +44,9 @@ interface Replica {
  * Makes room for metadata, which keeps growing on a drive that takes no more uploads. It moves replicas to drives with
  * room, as long as no blob loses a replica or a zone. If the node can't store metadata any more, it learns of no
  * deletion, so it also removes the replicas that its peers refuse as deleted.
+ *
+ * A move ends with a trim, whose argument is in `README.md`, and which a dry run prevents. Removing a deleted blob takes
+ * the place of garbage collection, and so happens in a dry run too.
  */
 export class Handover {
   private readonly options: HandoverOptions;
@@ -147,11 +150,12 @@ export class Handover {
   /**
    * This deletes a replica without a vouch and without a row of this node's own, so it needs other evidence. That peers
    * lack the blob proves nothing, because this may be its last replica. They must refuse it as deleted, and a peer that
-   * merely lacks it stores the offered replica instead. Only peers that can still store metadata count, and none of
-   * those may have kept the blob.
+   * merely lacks it stores the offered replica instead. Only peers that can still store metadata count, and none of the
+   * candidates among them may have kept the blob. A witness may not know yet that a ban was lifted. The blob was then
+   * stored again with a write quorum, so with a quorum of two, this is not its only replica.
    *
    * Unlike a drain, it can't ask its own row whether the blob is in use: this node stores no deletion any more, so its
-   * rows would protect exactly the blobs that it must get rid of. That leaves one case. A rebuild from footers can
+   * rows would protect exactly the blobs that it must get rid of. That leaves a gap. A rebuild from footers can
    * revive a version whose blob the peers have collected, and they refuse that blob until they have pulled the revived
    * row, or for good if they run 0.8. If this node's disk fills up in that time, it deletes the replica. What it loses
    * then is an object that had been deleted, and whose keep period had passed. `docs/recovery.md` states that limit.

@@ -3,7 +3,10 @@ import { ANY_PREFIX, hasDotDotSegment, isBelow, type Scope } from "../../core/gr
 import { type Action, groupOf, LISTS } from "./actions.ts";
 import type { Pattern } from "./pattern.ts";
 
-/** Longer than any object key or valid condition value. The limit bounds the time of a match. */
+/**
+ * Bounds the time of a match. A bucket with a key or prefix always fits. A header may be longer, and then only its
+ * beginning is matched. That gives a client nothing, because it chooses or spells such a header freely anyway.
+ */
 const TEXT_MAX_CHARS = 1_100;
 
 const SETTING_ACLS: ReadonlySet<Action> = new Set(["s3:PutBucketAcl", "s3:PutObjectAcl", "s3:PutObjectVersionAcl"]);
@@ -110,6 +113,8 @@ export interface Decision {
  * 2. An Allow of the key, if its session allows the request too.
  * 3. A Deny of the bucket policy that `sparesKeys`, as one that was written for MinIO does.
  * 4. An Allow for everybody: one of `anonymous`, or of the bucket policy.
+ *
+ * To set a public ACL, a key with a policy for MinIO must also pass `evaluatePublicAcl`.
  */
 export function evaluate(sources: Sources, question: Question, context: ConditionValues): Decision {
   const setsPublicAcl = context.acl === "public-read" && SETTING_ACLS.has(question.action);
@@ -202,7 +207,7 @@ function hasResource(
  * - ANY_PREFIX lets a request reach its handler, which then authorizes each object or listing
  *   (`access/route-questions.ts`).
  * - A request that continues a multipart upload lacks the headers of its beginning. CreateMultipartUpload was
- *   authorized with them.
+ *   authorized with them, for the key that began it, and they still describe the object if another key adds parts.
  */
 function holds(
   condition: Condition,

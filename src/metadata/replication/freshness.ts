@@ -21,7 +21,14 @@ export interface FreshnessOptions extends ExchangeOptions {
 /** Whether a node has answered in the way that the caller needs. */
 type HasAnswered = (link: Link) => boolean;
 
-/** The read barrier. It makes this node *current*: the node then has every change that was settled beforehand. */
+/**
+ * The read barrier. It makes this node *current*: the node then has every change that was *settled* beforehand, that is,
+ * confirmed widely enough to be acknowledged. A fetch that began before the barrier may have missed such a change, so
+ * only later ones count: `SharedRun` and the *turn* of an answer see to that.
+ *
+ * The promise ends where no node can know better: if all holders of a change have lost it (see `lacking`), or if this
+ * node's data is an old copy and no peer that could tell it answers (see `awaitsFirstAnswers`).
+ */
 export class Freshness {
   /** When the last successful `pull("keys")` as a voter began. It stays valid if the node resigns. */
   iamPulledMs = Number.NEGATIVE_INFINITY;
@@ -34,7 +41,11 @@ export class Freshness {
     this.options = options;
   }
 
-  /** True if reads need no request to peers, because no change can be settled without this node. */
+  /**
+   * True if reads need no request to peers, because no change can be settled without this node. Either the others are
+   * too few for a quorum, or each has given it a lease. `Link` says why a lease is safe. It comes only with an answer
+   * that has brought all of that peer's changes, including any that this node had lost.
+   */
   get isCurrent(): boolean {
     const { members, exchange } = this.options;
     if (!members.isComplete || !members.areKnown || members.isLearner) return false;
@@ -44,7 +55,10 @@ export class Freshness {
     return !exchange.hasLeft && others.every(isLeased) && members.nodes.every(({ uuid }) => isLeased(uuid));
   }
 
-  /** A node that can read alone still asks its peers once after starting: only they can tell that its data is old. */
+  /**
+   * A node that can read alone still asks its peers once after starting: only they can tell that its data is old. It
+   * waits for no longer than OLD_COPY_WAIT_MS, or it could never start beside a dead peer.
+   */
   private get awaitsFirstAnswers(): boolean {
     const { members, exchange } = this.options;
     if (this.hasWaitedForAll || members.isLearner || members.others.length >= members.leastQuorum) return false;

@@ -60,6 +60,10 @@ export interface RoundStart {
  * more values keep reads and writes overlapping while nodes differ in it. Strict writes wait for `toldQuorum`, which
  * stays high until all members know of a lower quorum. Reads allow for `leastQuorum`, the lowest with which a change
  * may have been acknowledged.
+ *
+ * A *voter* confirms changes, and a *learner* only copies them. A voter is a *candidate* until it is listed as a
+ * *member*, of which quorums are counted. In a *full round*, this node fetches all changes from every other voter that
+ * is left. `Rounds` makes one at a time.
  */
 export class Members {
   /** Distinguishes this start of the node from all others. */
@@ -277,11 +281,13 @@ export class Members {
   }
 
   /**
-   * Merges a peer's header into the membership state. Await `saved` for durability.
+   * Merges a peer's header into the membership state. A peer that needs the result to survive a restart waits until
+   * this node's own header says `isSaved`.
    *
-   * Headers arrive late, twice and out of order. So on a voter, a header only ever makes the node more careful: it adds
-   * members, lowers `leastQuorum` and raises the ballot. Going the other way takes a full round (`endRound`), in which
-   * every node has been heard afresh.
+   * Headers arrive late, twice and out of order. So on a voter, a header only ever makes the node more careful about
+   * quorums: it adds members, lowers `leastQuorum` and raises the ballot. Going the other way takes a full round
+   * (`endRound`), in which every node has been heard afresh. The sender's version and keep period are facts about
+   * itself, and replace the former ones.
    */
   note(from: string, header: Header | undefined): void {
     // A learner that was downgraded to a version without learners considers itself a voter.
@@ -457,7 +463,10 @@ export class Members {
     return { removed: this.removed, quorum: this.quorum, isListed: this.isListed, seats: this.state.seats ?? {} };
   }
 
-  /** Call once all nodes have answered. Only then is it safe to drop removed members and apply a new quorum. */
+  /**
+   * Call at the end of a full round. This node then has every change of a removed member that still exists anywhere, so
+   * only now is it safe to stop counting that member, and to apply a new quorum.
+   */
   async endRound({ removed, quorum, isListed, seats }: RoundStart): Promise<void> {
     const isGone = (uuid: string) => removed.includes(uuid) && seats[uuid] === this.state.seats?.[uuid];
     const members = union(this.others, [this.options.view().self]).filter((uuid) => !isGone(uuid));

@@ -47,7 +47,8 @@ export interface GarbageCollectorOptions
  * That takes three steps, with different risks:
  *
  * 1. *Ending* an object is a change of metadata, which a rollback can undo. One node does it for the cluster.
- * 2. *Removing* its data is final. Every node does that for its own replicas, once the keep period has passed.
+ * 2. *Removing* its data is final. Every node does that for its own replicas, once the keep period has passed. It
+ *    counts no references, because each blob of an object has a random id in its footer, and so belongs to one upload.
  * 3. *Purging* its row forgets that it has ended. A member that had missed the end would then send the live row again,
  *    and the object would be back, without its data. So a row is purged only when every member has its end
  *    (`Replicator.stable`).
@@ -55,8 +56,10 @@ export interface GarbageCollectorOptions
  * The first two depend on a time and on settings that may be wrong on this node alone. A clock that has jumped ahead
  * would expire everything, so the collector uses only a time that most clocks have reached, and waits if it knows none.
  * A TTL or a keep period may have been changed through a node that this one has not heard from, so it first pulls from
- * a majority. If that fails, it ends nothing, and removes only what a purge or another node's horizon has released
- * already.
+ * a majority. If that fails, it ends nothing, and removes only what has been released already: by an operator's purge,
+ * or by the bucket's *horizon*, which is the latest end among the versions whose data any node has removed.
+ *
+ * The two sweeps decide nothing. They remove the replicas of blobs that the metadata lists as banned or collected.
  */
 export class GarbageCollector {
   /** The time of the last purge whose data this process has removed, as far as it can. */
@@ -159,7 +162,7 @@ export class GarbageCollector {
     await replicator.finishDecisions();
     const isCurrent = hasAll && !metastore.table.hasOpenProposal();
     const expired = (await replicator.canSettle()) ? await this.endExpired(nowMs, isCurrent) : 0;
-    // The build cache takes uploads without the quorum, so its limit must hold without it.
+    // The build cache takes uploads that can't be settled, so its limit must not wait for `canSettle`.
     const count = expired + (await this.shrinkBuckets());
     if (count > 0) await replicator.write({ needs: "nothing", quorum: 1 }); // uploads would wait for nodes that fall behind
     return count;
@@ -215,8 +218,8 @@ export class GarbageCollector {
     const keptMs = nowMs - Math.min(shortMs ?? this.options.keepMs, ...buckets.ownKeepMs().values());
     const purgedMs = metastore.table.purgedMs(nowMs);
     const hasNothingDue = !metastore.table.hasEnded(Math.max(keptMs, purgedMs));
-    // All nodes follow this one's horizon, so it must know each running backup and each keep period, of which the
-    // longest counts.
+    // A removal raises the horizon, which all nodes follow. So this node must know each running backup and each keep
+    // period, of which the longest counts. With nothing due, it removes nothing, the horizon stays, and it need not ask.
     const mayRaise = hasNothingDue || (await this.havePeersAnswered());
     const keepMs = shortMs ?? Math.max(this.options.keepMs, replicator.othersKeepMs);
     const heldMs = new Backups(metastore).heldSinceMs();
