@@ -6,6 +6,7 @@ import { formatBytes } from "../core/format.ts";
 import type { Logger } from "../core/log.ts";
 import { memorySizes, neededBytes, reserveForIndex, setBudget } from "../core/memory/budget.ts";
 import { runFrugally } from "../core/memory/frugal-runtime.ts";
+import { keepTickShape } from "../core/memory/tick-shape.ts";
 import { letYoungGenerationGrow, letYoungGenerationGrowTo } from "../core/memory/young-generation.ts";
 import { readInThread } from "../core/threads/read-thread.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
@@ -23,6 +24,7 @@ const WARN_AGAIN_FACTOR = 1.1;
  */
 export function fitProcess(config: Config): void {
   setBudget(budgetOf(config));
+  keepTickShape();
   const { hasReadThread, threadSemiSpaceMib, isAmple } = memorySizes();
   if (hasReadThread) readInThread();
   // This flag overrides the limit that `Thread` sets. Its new value applies only to the threads that start from now on.

@@ -1,3 +1,4 @@
+import { constants } from "node:fs";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { BufferPool } from "../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
@@ -116,10 +117,14 @@ test("segments note a loss durably, and write a checkpoint when enough has chang
   const store = () => steps.of(() => segments.store(KEY, BYTES, null));
   const ifDue = () => steps.of(() => segments.checkpointIfDue());
   const checkpoint = `open write write write sync close rename ${SYNCED}`;
-  const written = "write datasync";
+  const syncsItself = process.platform === "linux";
+  const written = syncsItself ? "write" : "write datasync";
   const appended = `stat ${written}`;
+  const opened = jest.spyOn(options.files, "open");
   expect(await store()).toBe(`open write sync ${SYNCED} onCreated ${written}`);
   expect(await ifDue()).toBe("");
+  const [, flags] = opened.mock.calls[0] as unknown[];
+  expect((Number(flags) & constants.O_DSYNC) !== 0).toBe(syncsItself);
   expect([await store(), await ifDue()]).toEqual([`stat+${appended}`, checkpoint]);
   expect(await steps.of(() => segments.noteLoss())).toBe(`open close ${SYNCED} ${checkpoint} unlink`);
   expect(await steps.of(() => segments.deleteAgain([]))).toBe("");

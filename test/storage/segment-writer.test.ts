@@ -26,7 +26,12 @@ function disk(...failing: string[]) {
   return { calls, handle, files: { open: call("open"), unlink: call("unlink") }, record: call("record") };
 }
 
-function writerOn({ calls, handle }: ReturnType<typeof disk>, maxSegmentBytes = 1e9, isInPlace = true) {
+function writerOn(
+  { calls, handle }: ReturnType<typeof disk>,
+  maxSegmentBytes = 1e9,
+  areWritesSynced = false,
+  isInPlace = true,
+) {
   return new SegmentWriter(
     {
       create: async () => {
@@ -36,6 +41,7 @@ function writerOn({ calls, handle }: ReturnType<typeof disk>, maxSegmentBytes = 
       sizeInPlace: async ({ segment }) => (isInPlace ? segment.endBytes : null),
       onTruncated: () => void calls.push("truncated"),
       maxSegmentBytes,
+      areWritesSynced,
       nowSeconds: () => 0,
       onWritten: ({ length }) => void calls.push(`${length}`),
       onUncertain: () => void calls.push("uncertain"),
@@ -58,9 +64,17 @@ test.each([
   expect(on.calls.join(" ")).toBe(`create write ${between} write datasync 1 close`);
 });
 
+test("a write that syncs itself gives up its segment when it fails", async () => {
+  const on = disk("write");
+  const writer = writerOn(on, 1e9, true);
+  await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  await writer.append(blob(1));
+  expect(on.calls.join(" ")).toBe("create write truncate sync close create write 1");
+});
+
 test("a segment that is out of place takes no record, and no other takes its place", async () => {
   const on = disk();
-  const writer = writerOn(on, 1e9, false);
+  const writer = writerOn(on, 1e9, true, false);
   await writer.beginSegment();
   await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });

@@ -332,7 +332,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "segment not synced",
     what: "records are acknowledged before their segment is synced",
-    edits: [{ file: "src/storage/segments/writer.ts", from: "      await handle.datasync();\n", to: "" }],
+    edits: [
+      { file: "src/storage/segments/writer.ts", from: "? constants.O_DSYNC : 0", to: "? constants.O_NOCTTY : 0" },
+    ],
   },
   {
     name: "segment deleted too early",

@@ -16,11 +16,11 @@ import {
   SegmentSalt,
 } from "./record-format.ts";
 import { SegmentFile } from "./segment-set.ts";
-import type { ActiveSegment } from "./writer.ts";
+import { type ActiveSegment, SYNCING_FLAG } from "./writer.ts";
 
 const SEGMENT_PATTERN = /^([0-9a-f]{8})\.seg$/;
 const GONE_PATTERN = /^([0-9a-f]{8})\.gone$/;
-const CREATE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL;
+const CREATE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | SYNCING_FLAG;
 
 /** `0000002a.seg`. An empty `0000002a.gone` shows that it was compacted and not lost. */
 export class SegmentFolder {

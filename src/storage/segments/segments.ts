@@ -16,7 +16,7 @@ import { type LoadedSegments, loadSegments, type PostponedWrite } from "./recove
 import { type ScannedRecord, scanSegment } from "./scan.ts";
 import { SegmentFolder } from "./segment-folder.ts";
 import { type SegmentFile, SegmentSet } from "./segment-set.ts";
-import { type ActiveSegment, type NewRecord, SegmentWriter, type Written } from "./writer.ts";
+import { type ActiveSegment, type NewRecord, SegmentWriter, SYNCING_FLAG, type Written } from "./writer.ts";
 
 /** Written between two checkpoints, or twice the size of the last one if that is more. */
 const CHECKPOINT_EVERY_BYTES = 256 * MIB;
@@ -101,6 +101,7 @@ export class Segments {
         create: () => this.create(),
         sizeInPlace: (active) => this.folder.sizeInPlace(active),
         onTruncated: (segment) => this.inspection.suspect(segment),
+        areWritesSynced: SYNCING_FLAG !== 0,
         maxSegmentBytes: options.maxSegmentBytes,
         nowSeconds: () => Math.floor(options.clock.wallMs() / 1_000),
         onWritten: (written) => this.written(written),

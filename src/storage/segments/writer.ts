@@ -1,3 +1,4 @@
+import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { type CaskError, systemCode } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
@@ -17,6 +18,9 @@ import { ZerosAhead } from "./zeros-ahead.ts";
 
 /** Written and synced together. With larger batches, all clients would wait for the same sync. */
 const SEGMENT_BATCH_MAX_BYTES = MIB;
+
+/** Each write then syncs itself, which saves a turn in the thread pool. On macOS it would not flush the disk. */
+export const SYNCING_FLAG = process.platform === "linux" ? constants.O_DSYNC : 0;
 
 /** The clock is stored in 32 bits, which end in 2106. */
 const SECONDS_MAX = 2 ** 32 - 1;
@@ -42,6 +46,8 @@ export interface SegmentWriterOptions {
   readonly sizeInPlace: (active: ActiveSegment) => Promise<number | null>;
   /** Called if something else has cut off the end of the segment. */
   readonly onTruncated: (segment: SegmentFile) => void;
+  /** Whether segments are opened with SYNCING_FLAG. */
+  readonly areWritesSynced: boolean;
   readonly maxSegmentBytes: number;
   readonly nowSeconds: () => number;
   /** Called when a batch is durable, before the callers are notified. */
@@ -165,14 +171,19 @@ export class SegmentWriter {
     if (this.memory.length < length) this.memory = Buffer.allocUnsafeSlow(length);
     this.memory.fill(0, bytes, length);
     const written = this.encode(batch, segment);
-    let isSyncing = false;
+    const { areWritesSynced } = this.options;
+    const writing = writeAll(handle, this.memory.subarray(0, length), segment.endBytes);
     try {
-      await writeAll(handle, this.memory.subarray(0, length), segment.endBytes);
-      isSyncing = true;
-      await handle.datasync();
+      await writing;
+      if (!areWritesSynced) await handle.datasync();
     } catch (error) {
-      const isFull = !isSyncing && (systemCode(error) === "ENOSPC" || systemCode(error) === "EDQUOT");
-      await this.takeBack(written, isSyncing);
+      // If the write syncs, any error but a full disk may be one of the sync.
+      const failure = await writing.then(
+        () => null,
+        (reason: unknown) => systemCode(reason) ?? "unknown",
+      );
+      const isFull = failure === "ENOSPC" || failure === "EDQUOT";
+      await this.takeBack(written, failure === null || (areWritesSynced && !isFull));
       this.zeros = new ZerosAhead();
       if (isFull && length > bytes && this.active) return this.write(batch); // it may fit without the zeros
       throw error;

@@ -132,6 +132,7 @@ export class SimProcess {
       node,
       path,
       access,
+      isSyncing: (flags & constants.O_DSYNC) !== 0,
     });
     this.open.add(handle);
     disk.opened(node);
@@ -179,6 +180,8 @@ interface HandleOptions {
   readonly node: SimFile | SimFolder;
   readonly path: string;
   readonly access: number;
+  /** O_DSYNC: a write and its sync, between which the process may die. */
+  readonly isSyncing: boolean;
 }
 
 /** An open file or folder, which stays valid if its name changes. */
@@ -202,6 +205,11 @@ class SimHandle {
   }
 
   write(buffer: Uint8Array, offset = 0, length = buffer.length - offset, position: number | null = null) {
+    const writing = this.writeOnly(buffer, offset, length, position);
+    return this.options.isSyncing ? writing.then((result) => this.datasync().then(() => result)) : writing;
+  }
+
+  private writeOnly(buffer: Uint8Array, offset: number, length: number, position: number | null) {
     return this.call("write", length, () => {
       const file = this.file(constants.O_WRONLY, "write");
       const { disk, path } = this.options;
