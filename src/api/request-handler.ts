@@ -190,7 +190,8 @@ function redirectsToBuckets({ access }: BaseContext, req: IncomingMessage): bool
 
 /**
  * Returns the bytes that the fast path may send. For blobs that `getBlob` may refuse, null hands the request over to
- * it. Those are deleted blobs, and the blobs of objects, which end with a footer and are subject to their bucket's access.
+ * it. Those are deleted blobs, and the blobs of objects, which end with a footer and are subject to their bucket's
+ * access.
  */
 function servableBytes({ objects }: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
   if (opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key)) return opened.bytes;

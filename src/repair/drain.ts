@@ -53,9 +53,9 @@ export interface DrainOptions extends Services {
  *   drain starts over when the ring changes.
  *
  * A vouch says that a node has just read its replica, and that it is on another volume than this one. Once a drain has
- * finished, the operator may destroy the disk at any moment, so whatever the others lose afterwards is an ordinary loss.
- * The mark of `markDrained` therefore stays when a drain starts over. Otherwise the removal of a retired machine's
- * first drive would take it from the other drives, which would then stay members after they have stopped.
+ * finished, the operator may destroy the disk at any moment, so whatever the others lose afterwards is an ordinary
+ * loss. The mark of `markDrained` therefore stays when a drain starts over. Otherwise the removal of a retired
+ * machine's first drive would take it from the other drives, which would then stay members after they have stopped.
  */
 export class Drain {
   private readonly options: DrainOptions;

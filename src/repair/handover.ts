@@ -45,8 +45,8 @@ interface Replica {
  * room, as long as no blob loses a replica or a zone. If the node can't store metadata any more, it learns of no
  * deletion, so it also removes the replicas that its peers refuse as deleted.
  *
- * A move ends with a trim, whose argument is in `README.md`, and which a dry run prevents. Removing a deleted blob takes
- * the place of garbage collection, and so happens in a dry run too.
+ * A move ends with a trim, whose argument is in `README.md`, and which a dry run prevents. Removing a deleted blob
+ * takes the place of garbage collection, and so happens in a dry run too.
  */
 export class Handover {
   private readonly options: HandoverOptions;

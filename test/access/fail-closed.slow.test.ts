@@ -10,21 +10,16 @@ import {
   startPolicyNode,
   type Who,
 } from "../support/access/policies.ts";
-import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
-const _BLOCK =
-  "<PublicAccessBlockConfiguration><IgnorePublicAcls>true</IgnorePublicAcls></PublicAccessBlockConfiguration>";
 const PUBLIC = allow("GetObject", "docs/*");
 const NO_PAY = deny("GetObject", "docs/pay/*");
 const ALL = allow("*", "docs docs/*");
 
-const folders = new TemporaryFolders();
 let node: PolicyNode;
 beforeEach(async () => {
   node = await startPolicyNode();
 });
 afterEach(() => node.stop());
-afterAll(() => folders.removeAll());
 
 const must = async (line: string, body = "", headers = {}) =>
   expect((await node.s3(BOSS, line, body, headers)).status).toBeLessThan(300);

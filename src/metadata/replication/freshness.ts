@@ -22,9 +22,9 @@ export interface FreshnessOptions extends ExchangeOptions {
 type HasAnswered = (link: Link) => boolean;
 
 /**
- * The read barrier. It makes this node *current*: the node then has every change that was *settled* beforehand, that is,
- * confirmed widely enough to be acknowledged. A fetch that began before the barrier may have missed such a change, so
- * only later ones count: `SharedRun` and the *turn* of an answer see to that.
+ * The read barrier. It makes this node *current*: the node then has every change that was *settled* beforehand, that
+ * is, confirmed widely enough to be acknowledged. A fetch that began before the barrier may have missed such a change,
+ * so only later ones count: `SharedRun` and the *turn* of an answer see to that.
  *
  * The promise ends where no node can know better: if all holders of a change have lost it (see `lacking`), or if this
  * node's data is an old copy and no peer that could tell it answers (see `awaitsFirstAnswers`).

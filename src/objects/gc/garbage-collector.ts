@@ -219,7 +219,8 @@ export class GarbageCollector {
     const purgedMs = metastore.table.purgedMs(nowMs);
     const hasNothingDue = !metastore.table.hasEnded(Math.max(keptMs, purgedMs));
     // A removal raises the horizon, which all nodes follow. So this node must know each running backup and each keep
-    // period, of which the longest counts. With nothing due, it removes nothing, the horizon stays, and it need not ask.
+    // period, of which the longest counts. With nothing due, it removes nothing, the horizon stays, and it need not
+    // ask.
     const mayRaise = hasNothingDue || (await this.havePeersAnswered());
     const keepMs = shortMs ?? Math.max(this.options.keepMs, replicator.othersKeepMs);
     const heldMs = new Backups(metastore).heldSinceMs();
