@@ -50,7 +50,8 @@ export class LostFiles {
   private readonly options: LostFilesOptions;
   /** What the last complete search has found, and whether it began while a member was down. */
   private result: { readonly counts: Readonly<Record<Lack, number>>; readonly lackedMembers: boolean } | undefined;
-  private last = { state: "", endedMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
+  /** The last search. It `isDue` again if it has left no result that can be trusted. */
+  private last = { state: "", isDue: true, endedMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
   /** Searches are numbered as they begin, because those of operators can overlap with the worker's. */
   private startedSearches = 0;
   /** The number of the search that `counts` is from. */
@@ -78,9 +79,9 @@ export class LostFiles {
   /** Searches soon after members or disks have changed, and while objects are lost. */
   async step(signal: AbortSignal): Promise<StepResult> {
     const { clock } = this.options;
-    const { state, endedMs, tookMs } = this.last;
+    const { state, isDue, endedMs, tookMs } = this.last;
     const counts = this.result?.counts;
-    const hasReason = this.state() !== state || !counts || counts.lost + counts.unavailable > 0;
+    const hasReason = isDue || this.state() !== state || !counts || counts.lost + counts.unavailable > 0;
     if (!this.running && clock.nowMs() - endedMs < pauseMsAfter(tookMs, hasReason ? "soon" : "always")) return "idle";
     const search = this.running ?? this.search(signal);
     this.running = undefined;
@@ -88,7 +89,7 @@ export class LostFiles {
       if (await this.advance(search, signal)) this.running = search;
     } catch (error) {
       if (!hasCode(error, "DONT_KNOW")) throw error; // metadata may be missing here, and the dashboard says so
-      this.last = { state: "", endedMs: clock.nowMs(), tookMs };
+      this.last = { state, isDue: true, endedMs: clock.nowMs(), tookMs };
     }
     return this.running ? "busy" : "idle";
   }
@@ -132,7 +133,7 @@ export class LostFiles {
     }
     if (searchNumber < this.reportedSearch) {
       // Its findings may predate a restore, or may be new. The worker finds out by searching again soon.
-      if (counts.lost + counts.unavailable > 0) this.last = { ...this.last, state: "" };
+      if (counts.lost + counts.unavailable > 0) this.last = { ...this.last, isDue: true };
       return;
     }
     this.reportedSearch = searchNumber;
@@ -145,7 +146,7 @@ export class LostFiles {
     this.result = { counts, lackedMembers };
     const allMs = clock.nowMs() - (begunMs ?? clock.nowMs());
     const tookMs = counts.unavailable > 0 ? Math.min(allMs, checked * FILE_MAX_MS) : allMs;
-    this.last = { state, endedMs: clock.nowMs(), tookMs };
+    this.last = { state, isDue: false, endedMs: clock.nowMs(), tookMs };
   }
 
   /** Asks one owner for each key. A member without the replica would have to search its disk. */
