@@ -45,6 +45,9 @@ async function quarantined(node: NodeProcess, key: Key): Promise<boolean> {
 
 const store = (size: number) => storeRandom(cluster, size);
 
+/** Earlier repairs leave garbage, so compaction could remove a segment while a test reads or damages it. */
+const withoutCompaction = (work: () => Promise<void>) => whilePaused("compaction", cluster.nodes, work);
+
 test("small blobs are in segments on all nodes, and none is a file", async () => {
   const key = await store(5_000);
   expect(await holders(key)).toHaveLength(3);
@@ -55,14 +58,16 @@ test.each(firstOrAll(1, [2, 1]))(
   "the scrub repairs every kind of damage on %i of three records, and moves corrupt replicas to quarantine",
   async (times) => {
     const damaged: Array<{ key: Key; nodes: NodeProcess[] }> = [];
-    for (const damage of Object.values(DAMAGES_OF_RECORDS)) {
-      for (const size of [700, 200_000]) {
-        const key = await store(size);
-        const nodes = (await holders(key)).slice(0, times);
-        for (const node of nodes) await damage(node.root, (await findRecord(node.root, key)) as RecordAt);
-        damaged.push({ key, nodes });
+    await withoutCompaction(async () => {
+      for (const damage of Object.values(DAMAGES_OF_RECORDS)) {
+        for (const size of [700, 200_000]) {
+          const key = await store(size);
+          const nodes = (await holders(key)).slice(0, times);
+          for (const node of nodes) await damage(node.root, (await findRecord(node.root, key)) as RecordAt);
+          damaged.push({ key, nodes });
+        }
       }
-    }
+    });
     const areWhole = async () =>
       (await Promise.all(damaged.map(({ key }) => holders(key)))).every((nodes) => nodes.length === 3);
     await until("all blobs have three intact replicas again", areWhole, HEAL_MS);
@@ -74,31 +79,38 @@ test.each(firstOrAll(1, [2, 1]))(
 test("a damaged record is repaired within 10 s after a GET, and one with a damaged header is written again", async () => {
   const key = await store(2_000);
   const other = await store(2_000);
-  const [node] = (await holders(key)) as [NodeProcess];
-  await DAMAGES_OF_RECORDS["flipped in the middle"]?.(node.root, (await findRecord(node.root, key)) as RecordAt);
-  expect((await fetchFile(node, key)).status).toBe(200);
-  await until("the record is intact again", async () => (await holders(key)).length === 3, 10_000);
-  expect(await quarantined(node, key)).toBe(true);
+  await withoutCompaction(async () => {
+    const [node] = (await holders(key)) as [NodeProcess];
+    await DAMAGES_OF_RECORDS["flipped in the middle"]?.(node.root, (await findRecord(node.root, key)) as RecordAt);
+    expect((await fetchFile(node, key)).status).toBe(200);
+    await until("the record is intact again", async () => (await holders(key)).length === 3, 10_000);
+    expect(await quarantined(node, key)).toBe(true);
 
-  const [second] = (await holders(other)) as [NodeProcess];
-  // The scrub would also rewrite the header.
-  await whilePaused("scrub", [second], async () => {
-    await damageHeader(second.root, (await findRecord(second.root, other)) as RecordAt);
-    expect(await findRecord(second.root, other)).toBeNull();
-    expect((await fetchFile(second, other)).status).toBe(200);
-    await until("the record has a valid header again", async () => (await holders(other)).length === 3, 10_000);
+    const [second] = (await holders(other)) as [NodeProcess];
+    // The scrub would also rewrite the header.
+    await whilePaused("scrub", [second], async () => {
+      await damageHeader(second.root, (await findRecord(second.root, other)) as RecordAt);
+      expect(await findRecord(second.root, other)).toBeNull();
+      expect((await fetchFile(second, other)).status).toBe(200);
+      await until("the record has a valid header again", async () => (await holders(other)).length === 3, 10_000);
+    });
+    expect(await quarantined(second, other)).toBe(false);
   });
-  expect(await quarantined(second, other)).toBe(false);
 }, 60_000);
 
 test("a blob without an intact record is answered with a 5xx status and its key, while other blobs stay available", async () => {
   const key = await store(900);
   const other = await store(900);
-  // Repair could restore the first replica before the last one is damaged.
-  await whilePaused("repair", cluster.nodes, async () => {
-    for (const node of await holders(key)) {
-      await DAMAGES_OF_RECORDS["flipped in the last byte"]?.(node.root, (await findRecord(node.root, key)) as RecordAt);
-    }
+  await withoutCompaction(async () => {
+    // Repair could restore the first replica before the last one is damaged.
+    await whilePaused("repair", cluster.nodes, async () => {
+      for (const node of await holders(key)) {
+        await DAMAGES_OF_RECORDS["flipped in the last byte"]?.(
+          node.root,
+          (await findRecord(node.root, key)) as RecordAt,
+        );
+      }
+    });
   });
   const all = async () => (await Promise.all(cluster.nodes.map((node) => quarantined(node, key)))).filter(Boolean);
   await until("all replicas are in quarantine", async () => (await all()).length === 3, HEAL_MS);
