@@ -39,6 +39,9 @@ const TOO_MANY_REQUESTS = 429;
 const INSUFFICIENT_STORAGE = 507;
 /** S3 has no standard code for a quota. These are the ones of cask, Ceph and versitygw, and of MinIO. */
 const QUOTA_CODES = ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded"];
+const FORBIDDEN = 403;
+/** Garage and Backblaze B2 answer AccessDenied at a quota, so only these words tell it from a missing permission. */
+const QUOTA_WITHOUT_CODE = /quota is reached|cap exceeded/i;
 const PART_BYTES = 8 * MIB;
 /** Stays below S3's limit of 10,000 parts, because the size of an upload is only an estimate. */
 const PARTS_MAX_COUNT = 9_000;
@@ -202,7 +205,8 @@ export class S3Target implements Target {
     const shown = reason.includes(name) ? reason : `${name}: ${reason}`;
     const advice = name === "CredentialsProviderError" ? ". Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY" : "";
     const message = `the backup in ${this.name}: ${shown}${advice}`;
-    const isFull = status === INSUFFICIENT_STORAGE || QUOTA_CODES.includes(name);
+    const isAtQuota = QUOTA_CODES.includes(name) || (status === FORBIDDEN && QUOTA_WITHOUT_CODE.test(reason));
+    const isFull = status === INSUFFICIENT_STORAGE || isAtQuota;
     return isFull ? new TargetFull(message, error) : new CaskError("STORAGE_FAILED", message, error);
   }
 }

@@ -10,6 +10,12 @@ afterEach(() => jest.restoreAllMocks());
 
 const isFull = (target: Target) => target.put("a", streamOf(Buffer.of(1))).catch(isTargetFull);
 
+function isFullAfter(httpStatusCode: number, name: string, message: string) {
+  const error = Object.assign(new Error(message), { name, $metadata: { httpStatusCode } });
+  jest.spyOn(S3Connection.prototype, "send").mockRejectedValue(error);
+  return isFull(new S3Target({ bucket: "backups", prefix: "", endpoint: "http://127.0.0.1:1", region: "us-east-1" }));
+}
+
 test.each([
   ["ENOSPC", true],
   ["EDQUOT", true],
@@ -27,11 +33,15 @@ test.each([
   [400, "XMinioAdminBucketQuotaExceeded", true],
   [503, "SlowDown", false],
 ])("whether a bucket is full goes by the status and S3's code: %i %s", async (httpStatusCode, name, expected) => {
-  const error = Object.assign(new Error(expected ? "failed" : "the queue is full"), {
-    name,
-    $metadata: { httpStatusCode },
-  });
-  jest.spyOn(S3Connection.prototype, "send").mockRejectedValue(error);
-  const target = new S3Target({ bucket: "backups", prefix: "", endpoint: "http://127.0.0.1:1", region: "us-east-1" });
-  expect(await isFull(target)).toBe(expected);
+  expect(await isFullAfter(httpStatusCode, name, expected ? "failed" : "the queue is full")).toBe(expected);
+});
+
+test.each([
+  [403, "Forbidden: Bucket size quota is reached, maximum total size of objects for this bucket: 1024", true],
+  [403, "Forbidden: Object quota is reached, maximum objects for this bucket: 5", true],
+  [403, "Cannot upload files, storage cap exceeded.", true],
+  [403, "Forbidden: Operation is not allowed for this key.", false],
+  [500, "quota is reached", false],
+])("a server without a code for its quota is known by its words: %i %s", async (httpStatusCode, message, expected) => {
+  expect(await isFullAfter(httpStatusCode, "AccessDenied", message)).toBe(expected);
 });
