@@ -26,6 +26,7 @@ jest.setTimeout(180_000);
 const ADVISED_COMMANDS = [
   "cask backup",
   "cask backup list",
+  "cask backup list --points",
   "cask key remove",
   "cask lost",
   "cask restore",
@@ -284,9 +285,34 @@ nightly(test)(
   },
 );
 
+nightly(test)("the advice to a copy of the disk that knows no snapshot brings back the newer state", async () => {
+  const original = await startWithBackup("data");
+  await original.send("PUT /docs");
+  await untilSaved(original);
+  await original.stop();
+  cpSync(join(folder, "data"), join(folder, "copy"), { recursive: true });
+  // A new database is the quickest way to a history that the copy does not share.
+  for (const path of globSync(join(folder, "data/.cask/files.sqlite*"))) rmSync(path);
+  rmSync(target, { recursive: true });
+  const later = await Server.start(CASK, join(folder, "data"));
+  await later.send("PUT /docs");
+  await later.send("PUT /docs/newer", "newer");
+  await backUpOnce(later);
+  await later.stop();
+
+  const copy = await startWithBackup("copy");
+  const notice = await untilNotice(copy, /may be an old copy/);
+  await succeeding(copy, commandIn(notice, "cask restore"));
+  expect(await statusOf(copy, "GET /docs/newer")).toBe(200);
+  await succeeding(copy, commandIn(notice, "cask backup"));
+  await untilNoProblem(copy);
+  await untilSaved(copy);
+});
+
 nightly(test)("the advice about held pruning lets it go on", async () => {
-  const threeDaysAgo = `const now = Date.now; Date.now = () => now() - ${3 * DAY_MS};`;
-  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(threeDaysAgo)}`;
+  // Snapshots can be pruned after two days, and the warning comes two days after that.
+  const fiveDaysAgo = `const now = Date.now; Date.now = () => now() - ${5 * DAY_MS};`;
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(fiveDaysAgo)}`;
   // That server refuses today's signatures, which `Server.start` and `send` need.
   const earlier = await Server.launch(CASK, join(folder, "data"), { NODE_OPTIONS });
   const docs = clientOf(earlier).bucket("docs");
@@ -299,7 +325,7 @@ nightly(test)("the advice about held pruning lets it go on", async () => {
   await earlier.stop();
 
   const server = await startWithBackup("data");
-  const notice = await untilNotice(server, /no state up to .* is pruned/);
+  const notice = await untilNotice(server, /pruning has not succeeded.*all states up to .* stay/);
   const job = `cask backup ${target} --keep 1d`;
   expect(await succeeding(server, job)).toContain('stay until you run "cask backup" with --accept-loss');
   expect(readdirSync(join(target, "snapshots")).join()).toContain(beforeLoss);
