@@ -30,7 +30,7 @@ stage() {
   shift
   if [ -n "$progress" ]; then
     stage_count=$((stage_count + 1))
-    line=$(sed -n "${stage_count}p" "$progress")
+    line=$(sed -n "$((stage_count + 1))p" "$progress")
     if [ -n "$line" ]; then
       summary+="$line (passed in an earlier run)"$'\n'
       return
@@ -47,16 +47,21 @@ stage() {
 
 # keep_progress ARGUMENTS...: records a line for each later stage that passes, and skips the stages that an unfinished run has
 # recorded. That run must have had the same arguments and the same files, because a stage shows nothing about other code.
+# The first line is the day on which the run began.
 keep_progress() {
   local id
   id=$({
     echo "$@"
     git rev-parse HEAD
     git diff --binary HEAD
-    git ls-files -z --others --exclude-standard | xargs -0 -r sha256sum
+    git ls-files -z --others --exclude-standard | while IFS= read -r -d '' file; do
+      [ ! -f "$file" ] || sha256sum -- "$file"
+    done
   } | sha256sum | cut -c1-16)
   progress=$cache/progress-$id
-  touch "$progress"
+  [ -s "$progress" ] || echo $(($(date +%s) / 86400)) >"$progress"
+  # shellcheck disable=SC2034 # .ci/nightly reads it
+  begun_day=$(head -n 1 "$progress")
   echo "To start again from the first stage, delete $progress"
 }
 
