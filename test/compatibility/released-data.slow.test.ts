@@ -1,5 +1,5 @@
 /** Whatever a release stored opens whole. `test/fixtures/write-release-data.ts` wrote the fixtures. Needs a build. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { brotliDecompressSync } from "node:zlib";
@@ -58,7 +58,11 @@ test("the drive of 0.9.0 keeps its private heir, its deleted bucket and the prog
   const drive = await unpacked(packed);
   const scrub = JSON.parse(readState(drive, "scrub.json"));
   expect(scrub).toMatchObject({ passes: 1, rest: expect.anything() });
-  const server = await Server.start(CASK, drive, env);
+  // A scrub that ignored the file would soon have one pass too.
+  const passes = 1_000;
+  writeFileSync(join(drive, ".cask/scrub.json"), JSON.stringify({ ...scrub, passes }));
+  // The fixture ages, and its deleted object must still be there.
+  const server = await Server.start(CASK, drive, { ...env, CASK_FILES_KEEP: "36500d" });
   const anonymously = async (path: string) => (await server.send(`GET ${path}`, "", {}, null)).status;
   for (const body of ["first", "second"]) {
     expect({ heir: await anonymously("/site/public/heir"), other: await anonymously("/site/public/a") }).toEqual({
@@ -72,7 +76,7 @@ test("the drive of 0.9.0 keeps its private heir, its deleted bucket and the prog
   await server.cask("undelete", "former/secret");
   expect((await server.send("GET /former?policy")).body).toContain('"Deny"');
   await server.stop();
-  expect(JSON.parse(readState(drive, "scrub.json")).passes).toBeGreaterThanOrEqual(scrub.passes);
+  expect(JSON.parse(readState(drive, "scrub.json")).passes).toBeGreaterThanOrEqual(passes);
 });
 
 test.each(["plain", "encrypted"])("the %s backup of 0.9.0 is continued by the server that made it", async (kind) => {
