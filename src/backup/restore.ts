@@ -31,8 +31,9 @@ export interface RestoreResult extends RestoredState {
 }
 
 /**
- * Stores what a saved state has and the cluster lacks. Only `replace` overwrites objects, and only `rollbackAccess`
- * brings back access that was taken away: `chooseLimit` finds the later state that limits it otherwise.
+ * Stores what a saved state has and the cluster lacks. Only `replace` overwrites newer objects, and only
+ * `rollbackAccess` brings back access that was taken away: `chooseLimit` finds the later state that limits it
+ * otherwise.
  */
 export async function restore(options: RestoreOptions): Promise<RestoreResult> {
   const blob = blobNamedBy(options);

@@ -27,7 +27,8 @@ type HasAnswered = (link: Link) => boolean;
  * so only later ones count: `SharedRun` and the *turn* of an answer see to that.
  *
  * The promise ends where no node can know better: if all holders of a change have lost it (see `lacking`), or if this
- * node's data is an old copy and no peer that could tell it answers (see `awaitsFirstAnswers`).
+ * node, or a peer whose answer it counts, is an old copy that does not know it. Such a node passes for complete until
+ * it meets a peer that has one of its later changes (see `awaitsFirstAnswers`).
  */
 export class Freshness {
   /** When the last successful `pull("keys")` as a voter began. It stays valid if the node resigns. */
@@ -143,7 +144,8 @@ export class Freshness {
    * reasons.
    *
    * **Enough have answered.** Each settled change is on at least `leastQuorum` members. If fewer than that are unheard,
-   * one of its holders has answered, and this node has stored that answer.
+   * one of its holders has answered, and this node has stored that answer. That assumes that a complete member
+   * still has what it has confirmed, which an unnoticed old copy does not.
    *
    * **Everybody has answered.** Too many answers may then still come from incomplete nodes, as after the loss of
    * several disks. But each has sent all that it has, so a change that is missing now exists nowhere, and waiting would

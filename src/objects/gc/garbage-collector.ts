@@ -48,7 +48,8 @@ export interface GarbageCollectorOptions
  *
  * 1. *Ending* an object is a change of metadata, which a rollback can undo. One node does it for the cluster.
  * 2. *Removing* its data is final. Every node does that for its own replicas, once the keep period has passed. It
- *    counts no references, because each blob of an object has a random id in its footer, and so belongs to one upload.
+ *    keeps no reference counts, because each blob of an object has a random id in its footer, and so belongs to one
+ *    upload. `withRemovable` covers the few rows that share their blobs.
  * 3. *Purging* its row forgets that it has ended. A member that had missed the end would then send the live row again,
  *    and the object would be back, without its data. So a row is purged only when every member has its end
  *    (`Replicator.stable`).
@@ -219,8 +220,8 @@ export class GarbageCollector {
     const purgedMs = metastore.table.purgedMs(nowMs);
     const hasNothingDue = !metastore.table.hasEnded(Math.max(keptMs, purgedMs));
     // A removal raises the horizon, which all nodes follow. So this node must know each running backup and each keep
-    // period, of which the longest counts. With nothing due, it removes nothing, the horizon stays, and it need not
-    // ask.
+    // period, of which the longest counts. With nothing due, the horizon stays, so it need not ask: it then removes
+    // only what an earlier horizon has released, and ended sidecars.
     const mayRaise = hasNothingDue || (await this.havePeersAnswered());
     const keepMs = shortMs ?? Math.max(this.options.keepMs, replicator.othersKeepMs);
     const heldMs = new Backups(metastore).heldSinceMs();
