@@ -1,3 +1,4 @@
+import { firstOrAll } from "../../support/long-run.ts";
 import type { Life } from "../../support/machines/installation/plan.ts";
 import { runLife, whyNoSite } from "../../support/machines/installation/run-life.ts";
 
@@ -8,12 +9,12 @@ const LIFE: Life = {
   seed: 1,
   driveCount: 2,
   setsClusterSecret: false,
-  copiesBaseUrl: true,
+  baseUrl: "unset",
   steps: ["master-key", "grow"],
 };
 
-(reason ? test.skip : test)(
-  "a TLS server with two drives rotates its master key and grows, by the commands of the manual",
-  async () => expect((await runLife(LIFE)).failure).toBeNull(),
+(reason ? test.skip : test).each(firstOrAll<Life>(1, [LIFE, { ...LIFE, baseUrl: "overlooked" }]))(
+  "a TLS server with two drives rotates its master key and grows, by the commands of the manual (CASK_BASE_URL $baseUrl)",
+  async (life) => expect((await runLife(life)).failure).toBeNull(),
   900_000,
 );

@@ -7,7 +7,7 @@ import { OUTSIDE_ADDRESS } from "./site.ts";
 export async function grow(installation: Installation): Promise<void> {
   const { first, life, site } = installation;
   first.set({ CASK_REPLICATION: undefined });
-  if (!life.copiesBaseUrl) first.set({ CASK_BASE_URL: undefined });
+  if (life.baseUrl !== "overlooked") first.set({ CASK_BASE_URL: undefined });
   const added = [await installation.newHost(1), await installation.newHost(1)];
   installation.hosts = [first, ...added];
   installation.writeLine();

@@ -74,13 +74,13 @@ export class Installation {
 
   /** Sets up a server that has no peers, and that clients reach as `name`. */
   writeFolders(host: Host, name = "s3.example.com"): void {
-    const example = (variable: string) => this.section("docs/tls.md#Servers").command(`${variable}=`).split("=")[1];
-    const baseUrl = example("CASK_BASE_URL")?.replace("s3.example.com", name);
+    const isNamed = this.life.baseUrl !== "unset" && host.drives.length > 1;
     this.site.setName(name, host.address);
     host.set({
       MINIO_VOLUMES: host.drives.map((drive) => `/mnt/${drive}`).join(" "),
-      CASK_BASE_URL: host.drives.length > 1 ? baseUrl : undefined,
-      CASK_REPLICATION: host.drives.length === 2 ? example("CASK_REPLICATION") : undefined,
+      CASK_BASE_URL: isNamed ? `https://${name}:9001` : undefined,
+      // A server with a name takes itself for part of a cluster, and wants three replicas.
+      CASK_REPLICATION: isNamed && host.drives.length === 2 ? "2" : undefined,
     });
   }
 

@@ -33,8 +33,11 @@ export interface Life {
   readonly driveCount: number;
   /** Without CASK_CLUSTER_SECRET, a single server generates its secret, and a cluster derives it. */
   readonly setsClusterSecret: boolean;
-  /** The operator overlooks that growing includes removing CASK_BASE_URL. */
-  readonly copiesBaseUrl: boolean;
+  /**
+   * With TLS, a server with several drives needed CASK_BASE_URL until 0.9, and many still have it. Growing includes
+   * removing it, which an operator may overlook.
+   */
+  readonly baseUrl: "unset" | "removed" | "overlooked";
   readonly steps: readonly Step[];
 }
 
@@ -67,7 +70,7 @@ export function planLife(seed: number): Life {
     seed,
     driveCount: pick(random, [1, 2]),
     setsClusterSecret: random.next() < 0.5,
-    copiesBaseUrl: random.next() < 0.5,
+    baseUrl: random.next() < 0.5 ? "overlooked" : "removed", // each life begins with an older release
     steps,
   };
 }
