@@ -27,7 +27,8 @@ node=node_modules/.bin/node
 # The compiler is a Go program, and GOGC makes it collect its garbage earlier.
 GOGC=30 $node node_modules/typescript/bin/tsc -p tsconfig.build.json --noCheck --singleThreaded
 cp -R src/console/assets dist/console/
-$node deploy/bundle.mjs
+# So is the bundler, which would grow to 450 MiB while npm still holds about 400.
+GOMEMLIMIT=250MiB $node deploy/bundle.mjs
 chmod +x dist/cli/cask.js # `npm install --global .` links to it
 
 commit=${CASK_COMMIT-}

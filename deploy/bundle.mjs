@@ -2,7 +2,7 @@
 // docs/decisions/127-start-from-bundles.md has the reasons.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { build } from "esbuild";
+import { build, stop } from "esbuild";
 
 const FOLDER = "dist/bundles";
 
@@ -119,6 +119,7 @@ const { metafile } = await build({
   sourcesContent: false,
   metafile: true,
 });
+await stop(); // frees its memory for the next step
 writeFileSync(join(FOLDER, "LICENSES.txt"), licensesOf(Object.keys(metafile.inputs)));
 
 try {

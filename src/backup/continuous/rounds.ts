@@ -153,7 +153,7 @@ export class Rounds {
     let startedMs = round.clock.wallMs();
     const unchanged = await this.inventoryIfQuiet(round);
     let inventory = unchanged ?? (await this.takeInventory(round));
-    this.assertMayWrite(round, inventory, isNewTarget);
+    this.assertMayWrite(inventory, isNewTarget);
     if (await mustGiveWay(round.cask, inventory.own)) {
       throw new CaskError("PRECONDITION_FAILED", `nothing is saved, because ${this.secondWriterAdvice()}`);
     }
@@ -240,35 +240,21 @@ export class Rounds {
   /**
    * A server that has lost its disks, or a test cluster with production's settings, must not add its state to the
    * backup. And an empty target that had a backup before is probably a disk that is not mounted.
+   *
+   * A restore is advised only to a cluster that has never saved anything here. In any other, it would bring back
+   * removed access keys and deleted objects.
    */
-  private assertMayWrite({ volumes }: Round, { hasFormatMarker, catalog, own }: Inventory, isNewTarget: boolean): void {
+  private assertMayWrite({ hasFormatMarker, catalog, own }: Inventory, isNewTarget: boolean): void {
     const isEmpty = catalog.length === 0 && !hasFormatMarker;
     if (own.length > 0 || (isEmpty && isNewTarget)) return;
-    const reason = this.whyNoSnapshotIsOwn(catalog, volumes, isNewTarget);
+    const mayReplaceOther = isNewTarget && catalog.some(({ error }) => !error);
+    const reason = mayReplaceOther
+      ? `the target has the backup of another cluster, or of lost disks. If this cluster replaces that one, run "${this.command("restore")} --keys". To continue the backup from this cluster afterwards`
+      : "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. To start a new backup";
     throw new CaskError(
       "PRECONDITION_FAILED",
       `nothing is saved, because ${reason}, run "${this.command("backup")}" once${this.neededVariables()}`,
     );
-  }
-
-  /**
-   * A restore is advised only to a cluster that has never saved anything here, or whose drives have gone on without it.
-   * In any other, it would bring back removed access keys and deleted objects.
-   */
-  private whyNoSnapshotIsOwn(
-    catalog: readonly CatalogEntry[],
-    volumes: readonly string[],
-    isNewTarget: boolean,
-  ): string {
-    const readable = catalog.filter(({ error }) => !error);
-    const afterwards = "To continue the backup from this cluster afterwards";
-    if (isNewTarget && readable.length > 0) {
-      return `the target has the backup of another cluster, or of lost disks. If this cluster replaces that one, run "${this.command("restore")} --keys". ${afterwards}`;
-    }
-    if (readable.some((entry) => entry.volumes?.some((volume) => volumes.includes(volume)))) {
-      return `the target's snapshots come from these drives, but have changes that this cluster does not know, so its disks may be an old copy. If it is a copy for tests, unset CASK_BACKUP. If it replaces the original, run "${this.command("restore")}". ${afterwards}`;
-    }
-    return "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. To start a new backup";
   }
 
   /** Blobs are saved as of the same time as the changes, so that one `--at` finds both. */
