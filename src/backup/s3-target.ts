@@ -41,7 +41,7 @@ const INSUFFICIENT_STORAGE = 507;
 const QUOTA_CODES = ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded"];
 const FORBIDDEN = 403;
 /** Garage and Backblaze B2 answer AccessDenied at a quota, so only these words tell it from a missing permission. */
-const QUOTA_WITHOUT_CODE = /quota is reached|cap exceeded/i;
+const QUOTA_WITHOUT_CODE = /quota is reached|storage cap exceeded/i;
 const PART_BYTES = 8 * MIB;
 /** Stays below S3's limit of 10,000 parts, because the size of an upload is only an estimate. */
 const PARTS_MAX_COUNT = 9_000;

@@ -242,7 +242,8 @@ export class Rounds {
    * backup. And an empty target that had a backup before is probably a disk that is not mounted.
    *
    * A restore is advised only to a cluster that has never saved anything here. In any other, it would bring back
-   * removed access keys and deleted objects.
+   * removed access keys and deleted objects. Disks from a copy that is older than all snapshots need one, but only the
+   * operator can tell them from a cluster whose newer snapshots are gone.
    */
   private assertMayWrite({ hasFormatMarker, catalog, own }: Inventory, isNewTarget: boolean): void {
     const isEmpty = catalog.length === 0 && !hasFormatMarker;
@@ -250,7 +251,7 @@ export class Rounds {
     const mayReplaceOther = isNewTarget && catalog.some(({ error }) => !error);
     const reason = mayReplaceOther
       ? `the target has the backup of another cluster, or of lost disks. If this cluster replaces that one, run "${this.command("restore")} --keys". To continue the backup from this cluster afterwards`
-      : "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. To start a new backup";
+      : "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. If instead this cluster's disks are an old copy, first see \"If the backup is newer than the cluster\" in docs/backup-reference.md. To start a new backup";
     throw new CaskError(
       "PRECONDITION_FAILED",
       `nothing is saved, because ${reason}, run "${this.command("backup")}" once${this.neededVariables()}`,

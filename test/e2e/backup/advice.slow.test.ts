@@ -285,9 +285,11 @@ nightly(test)(
   },
 );
 
-nightly(test)("the advice to a copy of the disk that knows no snapshot brings back the newer state", async () => {
+nightly(test)("a copy of the disk that knows no snapshot gets the newer objects and access by the manual", async () => {
   const original = await startWithBackup("data");
   await original.send("PUT /docs");
+  await original.send("PUT /docs?policy=", forEverybody(allow("GetObject", "docs/*")));
+  await original.cask("key", "add", "leaked", "docs");
   await untilSaved(original);
   await original.stop();
   cpSync(join(folder, "data"), join(folder, "copy"), { recursive: true });
@@ -301,10 +303,12 @@ nightly(test)("the advice to a copy of the disk that knows no snapshot brings ba
   await later.stop();
 
   const copy = await startWithBackup("copy");
-  const notice = await untilNotice(copy, /may be an old copy/);
-  await succeeding(copy, commandIn(notice, "cask restore"));
+  await untilNotice(copy, /are an old copy, first see "If the backup is newer than the cluster"/);
+  await succeeding(copy, `cask restore ${target} --rollback-access`);
   expect(await statusOf(copy, "GET /docs/newer")).toBe(200);
-  await succeeding(copy, commandIn(notice, "cask backup"));
+  expect((await copy.send("GET /docs/newer", "", {}, null)).status).toBe(403);
+  expect(await succeeding(copy, "cask key list")).not.toContain("leaked");
+  await succeeding(copy, `cask backup ${target} --accept-loss`);
   await untilNoProblem(copy);
   await untilSaved(copy);
 });
