@@ -41,6 +41,7 @@ test.each([
   [403, "Forbidden: Object quota is reached, maximum objects for this bucket: 5", true],
   [403, "Cannot upload files, storage cap exceeded.", true],
   [403, "Forbidden: Operation is not allowed for this key.", false],
+  [403, "Transaction cap exceeded.", false],
   [500, "quota is reached", false],
 ])("a server without a code for its quota is known by its words: %i %s", async (httpStatusCode, message, expected) => {
   expect(await isFullAfter(httpStatusCode, "AccessDenied", message)).toBe(expected);
