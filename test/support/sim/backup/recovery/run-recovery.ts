@@ -22,6 +22,7 @@ export const EVENTS = [...ATTACKS, ...LOSSES, ...PLANS, "restore interrupted", "
 
 const ATTACKS_MAX_COUNT = 8;
 /** Gives the new clusters other random ids than any seed of a campaign has. */
+const LACKS_DENY = /left out, because only the saved bucket policy denies .* --rollback-access$/;
 const NEW_SEED_OFFSET = 2_000_000;
 
 type Command = Partial<RestoreOptions>;
@@ -149,7 +150,10 @@ class Recovery {
   private async followAdvice(newest: Rights): Promise<void> {
     const terminal = this.terminalOf(this.cluster);
     const warning = await terminal.rounds.run(true).then(() => '"cask restore /backup --keys"', messageOf);
-    await new Operator(terminal, (command) => this.restore(command)).restoreAsAdvised(warning);
+    // If the intruder has deleted an object and its Deny, the object comes back only with the option, which follows.
+    const restore = ({ onProblem, ...command }: Command) =>
+      this.restore({ ...command, onProblem: (problem) => LACKS_DENY.test(problem) || onProblem?.(problem) });
+    await new Operator(terminal, restore).restoreAsAdvised(warning);
     const recovered = await this.rightsOf(this.cluster);
     assertSameAccess(recovered, newest);
     for (const path of [...newest.objects.keys(), "exports/1.csv"]) {
