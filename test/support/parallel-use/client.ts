@@ -60,7 +60,8 @@ export class Client {
       responseChecksumValidation: choices.oneIn(4) ? "WHEN_SUPPORTED" : "WHEN_REQUIRED",
       requestHandler: { httpAgent: this.agent },
       logger: SILENT,
-      cacheMiddleware: true,
+      // With the cache, commands of one class share their endpoint, so one may go to the bucket of another.
+      cacheMiddleware: false,
     });
     if (machine.env["CASK_TLS_PROXY"]) this.actAsTlsProxy();
   }
