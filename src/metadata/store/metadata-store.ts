@@ -307,13 +307,17 @@ export class MetadataStore {
     return changesRecords === "always";
   }
 
-  /** SQLite has rolled back a call that found the disk full, so it is safe to repeat. */
-  private async repeatWithRoom(call: TableCall, error: unknown): Promise<unknown> {
+  /**
+   * SQLite has rolled back a call that found the disk full, so it is safe to repeat. One that may spend all ballast
+   * gets a last try when none is left, because another write may have released it meanwhile: Btrfs frees all at once.
+   */
+  private async repeatWithRoom(call: TableCall, error: unknown, wasLastTry = false): Promise<unknown> {
     if (!hasCode(error, "NO_SPACE") || isMaintenance(call.name)) throw error;
     const demandedBytes = demandedBytesOf(call.name, call.args);
     const ballast = demandedBytes > 0 ? "none" : WRITES[call.name].ballast;
-    if (await this.options.hooks.freeSpace(ballast)) {
-      return this.writer.call(call).catch((next: unknown) => this.repeatWithRoom(call, next));
+    const hasFreed = await this.options.hooks.freeSpace(ballast);
+    if (hasFreed || (ballast === "all" && !wasLastTry)) {
+      return this.writer.call(call).catch((next: unknown) => this.repeatWithRoom(call, next, !hasFreed));
     }
     this.room.noteFull(Math.max(demandedBytes, this.backlog.reservedBytes) + this.backlog.downloadedBytes);
     if (ballast === "all" || call.name === "stepBacklog") this.room.noteRefused("write", call.name);

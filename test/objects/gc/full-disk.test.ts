@@ -193,3 +193,17 @@ test("a node that is stuck is not ready", () => {
   const context = { cluster: { joined: true, members: () => [{}] }, writes: { isMetadataStuck: true } };
   expect(notReadyBecause(stub(context), "s3")).toMatch(/disk is full/);
 });
+
+test("a deletion is repeated if another write has just released the last of the ballast", async () => {
+  const { metastore, disk, ballast, fullDisk } = await setUp();
+  const id = metastore.table.list("docs", { limit: 1 }).files[0]?.id as string;
+  hooksOf(metastore).freeSpace = async (share) => {
+    await fullDisk.freeSpace(share); // the other write comes first
+    return fullDisk.freeSpace(share);
+  };
+  expect(disk.freeBytes).toBe(0);
+  await metastore.endObjects([id]);
+  expect(ballast.sizeBytes).toBe(0);
+  expect(metastore.table.list("docs", { limit: 1 }).files).toEqual([]);
+  expect(metastore.room.isStuck).toBe(false);
+});
