@@ -1,6 +1,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { CaskError } from "../../src/core/errors.ts";
+import { WORKER_BACKOFF_MAX_MS } from "../../src/core/limits.ts";
 import { BACKLOG_SIZES } from "../../src/metadata/store/backlog/backlog.ts";
 import { WriterThread } from "../../src/metadata/store/writer/thread.ts";
 import { AS_OPERATOR, DiskNodes } from "../support/processes/disk-nodes.ts";
@@ -78,9 +79,12 @@ test.each(["returning", "new"])(
     expect((await nodes.status(2)).workers.filter(({ lastError }) => lastError?.includes("catching up"))).toEqual([]);
 
     goOn();
-    await until("it is ready", async () => (await send(2, "/readyz")).status === 200, 70_000);
+    // The worker that fetches metadata has failed many times in a row, so it may be in its longest pause, with jitter.
+    const hasRecovered = async () =>
+      (await send(2, "/readyz")).status === 200 && (await nodes.status(2)).names.complete;
+    await until("it is ready, and has all metadata", hasRecovered, 1.5 * WORKER_BACKOFF_MAX_MS);
     await nodes.start();
     expect((await send(2, "/files/docs/0", { method: "PUT", body: "newer" })).status).toBeLessThan(300);
   },
-  120_000,
+  150_000,
 );
