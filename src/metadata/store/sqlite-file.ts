@@ -430,7 +430,8 @@ export class SqliteFile {
 
   /**
    * Returns CORRUPT if the file is damaged, and any other error as it is. Malformed JSON counts, because
-   * SQLite can neither change nor delete its row. So callers must check the JSON of peers first.
+   * SQLite can neither change nor delete its row. So callers must check the JSON of peers first. SQLite has no result
+   * code of its own for it, which leaves only its message. `damaged-rows.test.ts` fails if that changes.
    */
   private problem(error: unknown): unknown {
     const { code, name, message } = error as Error & { code?: string };
