@@ -42,6 +42,7 @@ async function refill(volume: SmallVolume, mib: number): Promise<void> {
     if (!isEnough) process.exitCode = 1;
   }
   if (!values.exhaust) return;
+  await volume.untilBallast();
   await volume.exhaust();
   await volume.restart();
   await volume.readAll();

@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
-import { mkdir } from "node:fs/promises";
+import { mkdir, stat } from "node:fs/promises";
 import { join } from "node:path";
+import { OWN_FOLDER } from "../../../src/config/minio/folder.ts";
 import { KIB } from "../../../src/core/limits.ts";
+import { BALLAST_STEP_BYTES } from "../../../src/storage/disk/ballast.ts";
 import { alone } from "../machines/commands.ts";
 import { Fleet } from "../machines/fleet.ts";
 import { lastingProblem, unless } from "../machines/judge.ts";
@@ -81,6 +83,18 @@ export class SmallVolume {
       }
     });
     return storedBytes;
+  }
+
+  /**
+   * Waits until the server has a ballast. Btrfs loses all of it to a single write that finds the volume full, such as
+   * one of a start. Until the server has made a new one, nothing keeps another program from taking that space.
+   */
+  untilBallast(): Promise<void> {
+    const path = join(this.machine.mountPoint(1), "data", OWN_FOLDER, "ballast");
+    return untilSolved(async () => {
+      const { size } = await stat(path);
+      return size >= BALLAST_STEP_BYTES ? null : `the ballast has only ${size} bytes`;
+    });
   }
 
   /** Uses up all remaining space on the volume, as another program might. */
