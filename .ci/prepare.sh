@@ -37,7 +37,7 @@ stage() {
     fi
   fi
   printf '\n=== %s\n' "$name"
-  "$@" || status=$?
+  "$@" 9>&- || status=$? # a process that a stage leaves behind must not keep the lock of keep_progress
   [ "$status" = 0 ] || name="$name: FAILED"
   line=$(printf '%5d s  %s' $((SECONDS - started)) "$name")
   summary+=$line$'\n'
@@ -59,6 +59,9 @@ keep_progress() {
     done
   } | sha256sum | cut -c1-16)
   progress=$cache/progress-$id
+  # Stages are known by their line. A second run would add its own, which would then stand for stages that have not passed.
+  exec 9>>"$progress"
+  flock --nonblock 9 || { echo "Another run uses $progress. Wait for its end, or stop it." >&2 && exit 1; }
   [ -s "$progress" ] || echo $(($(date +%s) / 86400)) >"$progress"
   # shellcheck disable=SC2034 # .ci/nightly reads it
   begun_day=$(head -n 1 "$progress")
