@@ -9,7 +9,7 @@ const ID_START = WALL_START_MS.toString(16).padStart(12, "0").slice(0, 4);
 const ID = new RegExp(`\\b(?:${ID_START}[0-9a-f]{28}|0{12}[0-9a-f]{20})\\b`, "g");
 const LABEL = /@id(\d+)/g;
 const TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z|\w{3}, \d\d \w{3} \d{4} [\d:]+ GMT/g;
-const COPY_ETAG = /<Copy(?:Object|Part)Result .*<ETag>&quot;(.*?)&quot;/;
+const COPY_ETAG = /<CopyObjectResult .*<ETag>&quot;(.*?)&quot;/;
 const NODE_URL = /http:\/\/n\d+/g;
 /** Without versioning, a worker ends a delete marker at some time after all nodes have it. Only `/files/` lists that. */
 const MARKER_STATE = /(?<="deleted":true),"state":"(current|ended)"/g;
@@ -51,7 +51,7 @@ export class Normalizer {
       const isLengthOfBody = name === "content-length" && (isError || method !== "HEAD");
       if (!IGNORED_HEADERS.has(name) && !isLengthOfBody) headers[name] = this.normalize(String(answer.headers[name]));
     }
-    // A slow copy sends its headers before it has an ETag. Clients read the one in the body, as they must at Amazon.
+    // A slow CopyObject sends its headers before it has an ETag, so only its body has one.
     const etagOfCopy = COPY_ETAG.exec(answer.body)?.[1];
     if (etagOfCopy && answer.headers["transfer-encoding"] === "chunked") headers["etag"] ??= `"${etagOfCopy}"`;
     if (isError) return { status, headers, body: errorCodeOf(answer) };
