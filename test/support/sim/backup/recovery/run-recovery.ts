@@ -21,8 +21,8 @@ const PLANS = ["advice followed", "named state first", "state as it was", "newes
 export const EVENTS = [...ATTACKS, ...LOSSES, ...PLANS, "restore interrupted", "access rolled back"];
 
 const ATTACKS_MAX_COUNT = 8;
-/** Gives the new clusters other random ids than any seed of a campaign has. */
 const LACKS_DENY = /left out, because only the saved bucket policy denies .* --rollback-access$/;
+/** Gives the new clusters other random ids than any seed of a campaign has. */
 const NEW_SEED_OFFSET = 2_000_000;
 
 type Command = Partial<RestoreOptions>;
