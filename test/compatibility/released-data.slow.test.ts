@@ -12,6 +12,7 @@ import {
 } from "../support/compatibility/released-data.ts";
 import { fixtureOf, RELEASES } from "../support/compatibility/releases.ts";
 import { importFully } from "../support/import/command.ts";
+import { firstOrAll } from "../support/long-run.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { type PackedFolder, unpackFolder } from "../support/storage/packed-folder.ts";
 import { CASK, Server } from "../support/takeover/server.ts";
@@ -79,25 +80,28 @@ test("the drive of 0.9.0 keeps its private heir, its deleted bucket and the prog
   expect(JSON.parse(readState(drive, "scrub.json")).passes).toBeGreaterThanOrEqual(passes);
 });
 
-test.each(["plain", "encrypted"])("the %s backup of 0.9.0 is continued by the server that made it", async (kind) => {
-  const { drive, env, backup, encryptedBackup } = dataOf("0.9.0");
-  const target = await unpacked(kind === "plain" ? backup : encryptedBackup!.target);
-  const password = kind === "plain" ? {} : { CASK_BACKUP_PASSWORD: BACKUP_PASSWORD };
-  const server = await Server.start(CASK, await unpacked(drive), {
-    ...env,
-    ...password,
-    CASK_BACKUP: `${target} every=1s`,
-  });
-  await server.send("PUT /native/later", "after the upgrade");
-  await untilSaved(server);
-  const observed = await observe(server);
-  await server.stop();
+test.each(firstOrAll(1, ["encrypted", "plain"]))(
+  "the %s backup of 0.9.0 is continued by the server that made it",
+  async (kind) => {
+    const { drive, env, backup, encryptedBackup } = dataOf("0.9.0");
+    const target = await unpacked(kind === "plain" ? backup : encryptedBackup!.target);
+    const password = kind === "plain" ? {} : { CASK_BACKUP_PASSWORD: BACKUP_PASSWORD };
+    const server = await Server.start(CASK, await unpacked(drive), {
+      ...env,
+      ...password,
+      CASK_BACKUP: `${target} every=1s`,
+    });
+    await server.send("PUT /native/later", "after the upgrade");
+    await untilSaved(server);
+    const observed = await observe(server);
+    await server.stop();
 
-  const replacement = await Server.start(CASK, await folders.make(), env);
-  Object.assign(replacement.cliVariables, password);
-  await replacement.cask("restore", target, "--keys");
-  expect(await observe(replacement)).toEqual(observed);
-});
+    const replacement = await Server.start(CASK, await folders.make(), env);
+    Object.assign(replacement.cliVariables, password);
+    await replacement.cask("restore", target, "--keys");
+    expect(await observe(replacement)).toEqual(observed);
+  },
+);
 
 describe.each(RELEASES)("release %s", (release) => {
   const data = dataOf(release);

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
 import { clientOf, untilSaved } from "../../support/backup/offsite.ts";
 import { inShell, succeeding } from "../../support/backup/operator-shell.ts";
+import { firstOrAll } from "../../support/long-run.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { CASK, Server } from "../../support/takeover/server.ts";
 
@@ -44,45 +45,52 @@ async function rightsAt(server: Server) {
   };
 }
 
-test.each(["the same drives", "new drives"])("the manual's recovery from an attack works on %s", async (drives) => {
-  const folder = await folders.make();
-  const target = join(folder, "backup");
-  const start = (drive: string) => Server.start(CASK, join(folder, drive), { CASK_BACKUP: `${target} every=1s` });
-  let server = await start("data");
-  for (const bucket of ["docs", "site"]) await server.send(`PUT /${bucket}`);
-  for (const path of ["docs/pay", "docs/report", "site/logo"]) await server.send(`PUT /${path}`, path);
-  await server.send("PUT /site?policy=", forEverybody(allow("GetObject", "site/*")));
-  await post(server, "/policies/", { name: "reports", policy: policy(allow("GetObject", "docs/report")) });
-  await addKey(server, "analyst", { policies: "reports" });
-  for (const name of ["shop", "stolen"]) await addKey(server, name, { buckets: "docs" });
-  await untilSaved(server);
-  const time = new Date().toISOString();
-  const healthy = await rightsAt(server);
-  expect(Object.values(healthy)).toEqual([200, 403, 200, 403, 200, 403]);
+test.each(firstOrAll(1, ["the same drives", "new drives"]))(
+  "the manual's recovery from an attack works on %s",
+  async (drives) => {
+    const folder = await folders.make();
+    const target = join(folder, "backup");
+    const start = (drive: string) => Server.start(CASK, join(folder, drive), { CASK_BACKUP: `${target} every=1s` });
+    let server = await start("data");
+    for (const bucket of ["docs", "site"]) await server.send(`PUT /${bucket}`);
+    for (const path of ["docs/pay", "docs/report", "site/logo"]) await server.send(`PUT /${path}`, path);
+    await server.send("PUT /site?policy=", forEverybody(allow("GetObject", "site/*")));
+    await post(server, "/policies/", { name: "reports", policy: policy(allow("GetObject", "docs/report")) });
+    await addKey(server, "analyst", { policies: "reports" });
+    for (const name of ["shop", "stolen"]) await addKey(server, name, { buckets: "docs" });
+    await untilSaved(server);
+    const time = new Date().toISOString();
+    const healthy = await rightsAt(server);
+    expect(Object.values(healthy)).toEqual([200, 403, 200, 403, 200, 403]);
 
-  await server.send("PUT /docs/report", "ransom note");
-  await server.send("PUT /docs/pay?acl=", "", { "x-amz-acl": "public-read" });
-  await server.send("PUT /site?policy=", forEverybody(deny("GetObject", "site/*")));
-  await post(server, "/policies/", { name: "reports", policy: policy(allow("*", "*")) });
-  await addKey(server, "intruder", { buckets: "*", right: "admin" });
-  await succeeding(server, "cask key remove shop");
-  await untilSaved(server);
-  expect(Object.values(await rightsAt(server))).toEqual([403, 200, 200, 200, 403, 200]);
+    await server.send("PUT /docs/report", "ransom note");
+    await server.send("PUT /docs/pay?acl=", "", { "x-amz-acl": "public-read" });
+    await server.send("PUT /site?policy=", forEverybody(deny("GetObject", "site/*")));
+    await post(server, "/policies/", { name: "reports", policy: policy(allow("*", "*")) });
+    await addKey(server, "intruder", { buckets: "*", right: "admin" });
+    await succeeding(server, "cask key remove shop");
+    await untilSaved(server);
+    expect(Object.values(await rightsAt(server))).toEqual([403, 200, 200, 200, 403, 200]);
 
-  if (drives === "new drives") {
-    await server.stop("SIGKILL");
-    server = await start("new");
-  } else {
-    const asIntruder = { CASK_TOKEN: keyOf("intruder").secret };
-    const { code, output } = await inShell(server, `cask restore ${target} --at ${time} --rollback-access`, asIntruder);
-    expect({ code, output }).toEqual({ code: 1, output: expect.stringContaining("this restore is using the key") });
-  }
-  const commands = procedureFor(target, time);
-  expect(commands.length).toBeGreaterThanOrEqual(5);
-  for (const command of commands) await succeeding(server, command);
+    if (drives === "new drives") {
+      await server.stop("SIGKILL");
+      server = await start("new");
+    } else {
+      const asIntruder = { CASK_TOKEN: keyOf("intruder").secret };
+      const { code, output } = await inShell(
+        server,
+        `cask restore ${target} --at ${time} --rollback-access`,
+        asIntruder,
+      );
+      expect({ code, output }).toEqual({ code: 1, output: expect.stringContaining("this restore is using the key") });
+    }
+    const commands = procedureFor(target, time);
+    expect(commands.length).toBeGreaterThanOrEqual(5);
+    for (const command of commands) await succeeding(server, command);
 
-  expect(await rightsAt(server)).toEqual(healthy);
-  expect((await server.send("GET /docs/report")).body).toBe("docs/report");
-  expect((await server.send("GET /docs/pay", "", {}, keyOf("stolen"))).status).toBe(403);
-  await untilSaved(server);
-});
+    expect(await rightsAt(server)).toEqual(healthy);
+    expect((await server.send("GET /docs/report")).body).toBe("docs/report");
+    expect((await server.send("GET /docs/pay", "", {}, keyOf("stolen"))).status).toBe(403);
+    await untilSaved(server);
+  },
+);

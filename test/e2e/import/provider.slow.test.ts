@@ -5,7 +5,7 @@ import { allow, deny, forEverybody } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";
 import { type Asked, failure, type HostedBucket, Provider } from "../../support/import/provider.ts";
-import { nightly } from "../../support/long-run.ts";
+import { firstOrAll, nightly } from "../../support/long-run.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { keyOf, versionsOf, Writer } from "../../support/takeover/sample.ts";
 import { CASK, ROOT, Server } from "../../support/takeover/server.ts";
@@ -111,7 +111,7 @@ describe("after a client has changed a bucket", () => {
     expect(await bodyOf("page")).toBe("2");
   });
 
-  test("only by sending its lifecycle rule again in another form, the import goes on", async () => {
+  nightly(test)("only by sending its lifecycle rule again in another form, the import goes on", async () => {
     const bucket = provider.add(name, { page: "1" });
     bucket.settings["lifecycle"] = LIFECYCLE;
     await importFully(provider, cask);
@@ -301,7 +301,7 @@ test("at another address, a creation date without milliseconds needs a common ve
   expect(await keysIn()).toEqual(["a", "b"]);
 });
 
-test("at another address, a gateway goes on, and a bucket that it has deleted is named", async () => {
+nightly(test)("at another address, a gateway goes on, and a bucket that it has deleted is named", async () => {
   const moved = await startProvider();
   for (const each of [provider, moved]) each.serverName = "VERSITYGW";
   provider.add(`${name}-gone`, { a: "1" });
@@ -329,10 +329,12 @@ describe("the final comparison", () => {
     await importFully(provider, cask, "--delete");
   });
 
-  test.each([
-    ["a folder", "/site/index.html: anonymous clients can download it", ({ key }: Asked) => key.startsWith("site/")],
-    ["the listing", ": anonymous clients can read it", ({ key }: Asked) => key === ""],
-  ])("names %s that the source publishes without a policy", async (_title, message, isPublic) => {
+  test.each(
+    firstOrAll(1, [
+      ["a folder", "/site/index.html: anonymous clients can download it", ({ key }: Asked) => key.startsWith("site/")],
+      ["the listing", ": anonymous clients can read it", ({ key }: Asked) => key === ""],
+    ]),
+  )("names %s that the source publishes without a policy", async (_title, message, isPublic) => {
     provider.add(name, { a: "1", "site/index.html": "1" });
     provider.servesAnonymously = true;
     provider.intercept = (asked) => refuseAnonymous(asked, !isPublic(asked));
@@ -342,10 +344,12 @@ describe("the final comparison", () => {
     expect(await anonymousStatusOf("/site/index.html")).toBe(403);
   });
 
-  test.each([
-    ["refuses", failure(403, "AccessDenied")],
-    ["answers with a login page", { status: 200, body: "Log in" }],
-  ])("names a folder that is public in cask, but for which a proxy %s", async (_title, answer) => {
+  test.each(
+    firstOrAll(1, [
+      ["refuses", failure(403, "AccessDenied")],
+      ["answers with a login page", { status: 200, body: "Log in" }],
+    ]),
+  )("names a folder that is public in cask, but for which a proxy %s", async (_title, answer) => {
     const condition = { StringLike: { "aws:Referer": "https://example.com/*" } };
     const bucket = provider.add(name, { a: "1", "internal/pay": "1" });
     bucket.settings["policy"] = forEverybody(allow("GetObject", `${name}/*`, condition));
@@ -426,7 +430,7 @@ describe("what deletes or publishes", () => {
     expect(await hasSetting("policy")).toBe(true);
   });
 
-  test("tries no listing that the policy as a whole refuses", async () => {
+  nightly(test)("tries no listing that the policy as a whole refuses", async () => {
     const statements = [allow("GetObject", `${name}/*`), allow("ListBucket", name), deny("ListBucket", name)];
     provider.add(name, { a: "1" }).settings["policy"] = forEverybody(...statements);
     provider.servesAnonymously = true;
@@ -435,7 +439,7 @@ describe("what deletes or publishes", () => {
     expect(await anonymousStatusOf("/a")).toBe(200);
   });
 
-  test("brings a policy that only admits some Referer, or only keys that the bucket lacks", async () => {
+  nightly(test)("brings a policy that only admits some Referer, or only keys that the bucket lacks", async () => {
     const condition = { StringNotLike: { "aws:Referer": "https://*.example.com/*" } };
     const statements = [allow("GetObject", `${name}/*.gif`), deny("GetObject", `${name}/*`, condition)];
     provider.add(name, { "a.txt": "1" }).settings["policy"] = forEverybody(...statements);
@@ -517,7 +521,7 @@ describe("every listed object arrives or is named", () => {
     for (const key of keys) expect(await bodyOf(key)).toBe(key);
   });
 
-  test("a repeat asks about no object whose date has milliseconds", async () => {
+  nightly(test)("a repeat asks about no object whose date has milliseconds", async () => {
     const { objects } = provider.add(name);
     objects.set("a", { body: "1", modified: "2024-05-06T07:08:09.123Z" });
     await importFully(provider, cask);
@@ -620,16 +624,19 @@ describe("every listed object arrives or is named", () => {
     expect((await cask.s3.headObject({ Bucket: name, Key: "a" })).Metadata).toEqual({ scan: "bad" });
   });
 
-  test("a version with new metadata and a new exact date is named, with advice that rclone follows", async () => {
-    const { objects, settings } = provider.add(name);
-    settings["versioning"] = versioning("Enabled");
-    objects.set("a", { body: "1", modified: "2024-05-06T07:08:09.123Z" });
-    await importFully(provider, cask);
-    objects.set("a", { body: "1", modified: "2024-05-06T07:08:10.456Z", headers: { "content-type": "image/png" } });
-    expect((await importPartly(provider, cask)).output).toMatch(/the source has rewritten.*rclone --ignore-times/);
-  });
+  nightly(test)(
+    "a version with new metadata and a new exact date is named, with advice that rclone follows",
+    async () => {
+      const { objects, settings } = provider.add(name);
+      settings["versioning"] = versioning("Enabled");
+      objects.set("a", { body: "1", modified: "2024-05-06T07:08:09.123Z" });
+      await importFully(provider, cask);
+      objects.set("a", { body: "1", modified: "2024-05-06T07:08:10.456Z", headers: { "content-type": "image/png" } });
+      expect((await importPartly(provider, cask)).output).toMatch(/the source has rewritten.*rclone --ignore-times/);
+    },
+  );
 
-  test("a repeat accepts a version that the source finds for GET, but not for HEAD", async () => {
+  nightly(test)("a repeat accepts a version that the source finds for GET, but not for HEAD", async () => {
     provider.add(name, { a: "1" }).settings["versioning"] = versioning("Enabled");
     await importFully(provider, cask);
     provider.intercept = ({ method, query }) =>
