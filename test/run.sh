@@ -31,6 +31,10 @@ if [ "$memory_mib" -lt 5120 ]; then
   heap='--max-semi-space-size=8 --heap-growing-percent=30'
   recycle='--workerIdleMemoryLimit=250MB'
 fi
+# Three workers keep two cores busy, because some tests wait for timers and disks. But even a small one can reach 700 MiB,
+# and Jest sees only its heap.
+workers=3
+[ "$memory_mib" -ge 3072 ] || workers=2
 if [ "$memory_mib" -lt 1536 ]; then
   echo "The tests need 2 GB of memory, and this machine has $memory_mib MiB. Add swap if they are killed." >&2
 fi
@@ -49,8 +53,7 @@ fi
 if [ "${1-}" = slow ]; then
   nightly='--testPathIgnorePatterns=[.]nightly[.]slow[.]'
   [ "${LONG_RUN-}" != 1 ] || nightly=''
-  # Some of these wait for timers or disks, so three files share two cores.
-  node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=3 $nightly --testPathIgnorePatterns=test/e2e -- "$slow"
+  node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers $nightly --testPathIgnorePatterns=test/e2e -- "$slow"
   # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
   paced='test/e2e/(node/rolling-restart|placement/placement)[.]nightly[.]'
   [ "${LONG_RUN-}" != 1 ] || jest --runInBand -- "$paced"
@@ -67,7 +70,6 @@ fi
 npm run --silent lint
 tsc -p tsconfig.browser.json
 
-# Three workers keep two cores busy, because some tests wait for timers and disks.
-node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=3 \
+node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers \
   --testPathIgnorePatterns=test/e2e --testPathIgnorePatterns="$slow"
 jest --testPathIgnorePatterns="$slow" -- test/e2e
