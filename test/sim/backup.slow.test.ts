@@ -11,8 +11,8 @@ test("the continuous backup equals a fresh snapshot and keeps its promise throug
   );
 }, 300_000);
 
-// `npm run campaign backup-recovery` runs more.
-test.each(firstOrAll(2, [1, 2, 3, 4, 5, 6]))(
+// Seed 4 has three nodes. `npm run campaign backup-recovery` runs more.
+test.each(firstOrAll(2, [1, 4, 2, 3, 5, 6]))(
   "each restore after an attack keeps its three rules: seed %i",
   async (seed) => {
     expect((await runRecovery(seed)).problem).toBeNull();

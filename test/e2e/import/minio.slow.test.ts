@@ -302,7 +302,7 @@ check("users stay as they are if a fresh start is refused, or another bucket is 
   await expectFrozenUsers(minio, "so it starts afresh");
 });
 
-nightly(check)("warns that a Deny binds signed requests, where it advises to set a policy by hand", async () => {
+check("warns that a Deny binds signed requests, where it advises to set a policy by hand", async () => {
   await start();
   await fill("inbox", "secret/a");
   const withDeny = forEverybody(allow("PutObject", "inbox/*"), deny("GetObject", "inbox/secret/*"));
@@ -318,33 +318,30 @@ nightly(check)("warns that a Deny binds signed requests, where it advises to set
   expect(await statusOf("/inbox/secret/a")).toBe(403);
 });
 
-nightly(check)(
-  "names a user that a script has created on both, and a policy that the source is not seen to apply",
-  async () => {
-    await start();
-    for (const writer of [inMinio, inCask]) await addUser(writer, "scripted", "readonly");
-    await importFully(minio, cask);
-    await importFully(await Server.start(MINIO, await newFolder()), cask, "--delete");
-    await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=scripted");
-    await fill("inbox");
-    await inMinio.send("PUT /inbox?policy", forEverybody(allow("PutObject", "inbox/*")));
-    await fill("site");
-    await inMinio.send("PUT /site?policy", forEverybody(allow("GetObject", "site/*")));
-    await fill("uploads");
-    const asMcSetsIt = forEverybody(allow("PutObject", "uploads/*"), allow("ListBucketMultipartUploads", "uploads"));
-    await inMinio.send("PUT /uploads?policy", asMcSetsIt);
-    relay.on(/cask-import-probe/, () => ({ status: 401, body: Buffer.from("log in first") }));
+check("names a user that a script has created on both, and a policy that the source is not seen to apply", async () => {
+  await start();
+  for (const writer of [inMinio, inCask]) await addUser(writer, "scripted", "readonly");
+  await importFully(minio, cask);
+  await importFully(await Server.start(MINIO, await newFolder()), cask, "--delete");
+  await inMinio.send("DELETE /minio/admin/v3/remove-user?accessKey=scripted");
+  await fill("inbox");
+  await inMinio.send("PUT /inbox?policy", forEverybody(allow("PutObject", "inbox/*")));
+  await fill("site");
+  await inMinio.send("PUT /site?policy", forEverybody(allow("GetObject", "site/*")));
+  await fill("uploads");
+  const asMcSetsIt = forEverybody(allow("PutObject", "uploads/*"), allow("ListBucketMultipartUploads", "uploads"));
+  await inMinio.send("PUT /uploads?policy", asMcSetsIt);
+  relay.on(/cask-import-probe/, () => ({ status: 401, body: Buffer.from("log in first") }));
 
-    const { output } = await importPartly(relay, cask, "--delete");
-    expect(output).toContain("the access key scripted: it was created in cask");
-    for (const bucket of ["inbox", "site"]) {
-      expect(output).toContain(`the policy of the bucket ${bucket}: the source was not seen`);
-      expect(await statusOf(`/${bucket}?policy`)).toBe(404);
-    }
-    await importPartly(minio, cask);
-    for (const bucket of ["site", "uploads"]) expect(await statusOf(`/${bucket}?policy`)).toBe(200);
-  },
-);
+  const { output } = await importPartly(relay, cask, "--delete");
+  expect(output).toContain("the access key scripted: it was created in cask");
+  for (const bucket of ["inbox", "site"]) {
+    expect(output).toContain(`the policy of the bucket ${bucket}: the source was not seen`);
+    expect(await statusOf(`/${bucket}?policy`)).toBe(404);
+  }
+  await importPartly(minio, cask);
+  for (const bucket of ["site", "uploads"]) expect(await statusOf(`/${bucket}?policy`)).toBe(200);
+});
 
 check("keeps the limits of service accounts that an older MinIO exports without them", async () => {
   await start();
