@@ -6,7 +6,7 @@ import { buildRelease, whyNoRelease } from "../../support/processes/old-release.
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 /** The newest one first. */
-const RELEASES = firstOrAll(1, ["0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0"] as const);
+const RELEASES = firstOrAll(1, ["0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0"] as const);
 const LAYOUT: Layout = { drives: [1, 1, 1], servesMeanwhile: true };
 
 const folders = new TemporaryFolders();

@@ -10,6 +10,7 @@ const COMMITS = {
   "0.7.0": "f313803e",
   "0.8.0": "250725c7",
   "0.9.0": "a26cc5aa",
+  "0.10.0": "bd0a00bb",
 } as const;
 
 type Release = keyof typeof COMMITS;
