@@ -74,7 +74,7 @@ export class Handover {
     const keys = inventory.keysIn({ from: this.next, to: undefined }, VOUCH_KEYS_MAX_COUNT);
     const answers = await askForReplicas(keys, (key) => [view.ownNode, ...candidatesFor(key, view)], { log, signal });
     const replicas = [...answers].flatMap(([key, statuses]) => replicaOf(key, statuses, view) ?? []);
-    const hasRemoved = writes.isMetadataStuck && (await this.removeDeleted(replicas, signal));
+    const hasRemoved = writes.isMetadataStuck && (await this.removeDeleted(replicas, view, signal));
     this.needsErasure ||= hasRemoved;
     if (hasRemoved || (await this.move(replicas, wantedBytes, view, signal))) {
       await writes.look(0);
@@ -129,11 +129,11 @@ export class Handover {
   }
 
   /** Returns whether it removed any. A failure stops nothing, because another removal may make room for that one. */
-  private async removeDeleted(replicas: readonly Replica[], signal: AbortSignal): Promise<boolean> {
+  private async removeDeleted(replicas: readonly Replica[], view: ClusterView, signal: AbortSignal): Promise<boolean> {
     const { localPeer, log } = this.options;
     let hasRemoved = false;
     for (const replica of replicas) {
-      if (!(await this.isDeletedElsewhere(replica, signal))) continue;
+      if (!(await this.isDeletedElsewhere(replica, view, signal))) continue;
       try {
         await localPeer.remove(replica.key);
         hasRemoved = true;
@@ -159,11 +159,13 @@ export class Handover {
    * revive a version whose blob the peers have collected, and they refuse that blob until they have pulled the revived
    * row, or for good if they run 0.8. If this node's disk fills up in that time, it deletes the replica. What it loses
    * then is an object that had been deleted, and whose keep period had passed. `docs/recovery.md` states that limit.
+   *
+   * `view` must be the one in which the peers were asked. In a later one, the cluster may have shrunk to this node.
    */
-  private async isDeletedElsewhere(replica: Replica, signal: AbortSignal): Promise<boolean> {
+  private async isDeletedElsewhere(replica: Replica, view: ClusterView, signal: AbortSignal): Promise<boolean> {
     const knowsDeletions = (node: ViewNode) => node.shortage !== "metadata";
     if (replica.holders.some(knowsDeletions)) return false;
-    const neededCount = Math.min(WITNESS_COUNT, this.options.view().nodes.length - 1);
+    const neededCount = view.nodes.length > 2 ? WITNESS_COUNT : 1;
     const witnesses = replica.lacking.filter(knowsDeletions).slice(0, neededCount);
     if (witnesses.length < neededCount) return false;
     for (const node of witnesses) if ((await this.offer(replica, node, signal)) !== "deleted") return false;

@@ -20,7 +20,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
   const spare = new FakePeer("spare");
   for (const peer of [own, b, c]) for (const bytes of BLOBS) peer.blobs.set(keyOfBytes(bytes), bytes);
   const zones = { own: "a", b: "b", c: "c", spare: spareZone };
-  const view = viewOf({
+  const first = viewOf({
     peers: [own, b, c, spare],
     zones,
     replication: 3,
@@ -28,6 +28,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
     readOnly: ["own"],
     ...seen,
   });
+  const views = { current: first };
   const remove = async (key: Key) => own.blobs.delete(key);
   const nothing = async () => undefined;
   const volume = { freeBytes: 99, keepFreeBytes: 200, totalBytes: 1_000 };
@@ -35,7 +36,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
   const handover = new Handover(
     stub({
       ...IDLE.handover,
-      view: () => view,
+      view: () => views.current,
       localPeer: {
         store: own.store,
         get: own.get.bind(own),
@@ -54,7 +55,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
       log: silentLogger(),
     }),
   );
-  return { own, b, c, spare, clock, step: () => handover.step(new AbortController().signal) };
+  return { own, b, c, spare, clock, views, step: () => handover.step(new AbortController().signal) };
 }
 
 function purge(peer: FakePeer): void {
@@ -116,6 +117,18 @@ describe("a node that can't write metadata", () => {
     purge(c);
     await step();
     expect(own.blobs.size).toBe(0);
+  });
+
+  test("keeps its replicas if the cluster shrinks to this node during the step", async () => {
+    const { own, b, views, step } = setUp(STUCK);
+    views.current = viewOf({ peers: [own, b], dead: ["b"] });
+    const has = own.has.bind(own);
+    own.has = (keys, signal) => {
+      views.current = viewOf({ peers: [own] });
+      return has(keys, signal);
+    };
+    await step();
+    expect(own.blobs.size).toBe(BLOBS.length);
   });
 
   test("removes the replicas that its peers report as deleted, without sending them", async () => {
