@@ -127,8 +127,8 @@ export class Access {
   }
 
   /** Returns a promise if the request must wait for the current bucket policy. It may reject with DONT_KNOW. */
-  prepare(bucket: string, mayBeStale = false): Promise<void> | undefined {
-    return this.isOpen || bucket === "" ? undefined : this.options.buckets.refresh(bucket, mayBeStale);
+  prepare(bucket: string): Promise<void> | undefined {
+    return this.isOpen || bucket === "" ? undefined : this.options.buckets.refresh(bucket);
   }
 
   /**

@@ -29,7 +29,7 @@ import { getBlob, putBlob } from "./blobs/blobs.ts";
 import { withCanonicalBlobPath } from "./blobs/go-paths.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal } from "./nodes/get-replica.ts";
-import { guard, putLocal } from "./nodes/routes.ts";
+import { deleteLocal, guard, putLocal } from "./nodes/routes.ts";
 import { answerCache, cacheError } from "./objects/cache.ts";
 import { answerObjects, answerPublic } from "./objects/objects.ts";
 
@@ -53,6 +53,7 @@ const BLOBS: Readonly<Record<string, Answer | undefined>> = {
   "GET local": guarded(getLocal),
   "HEAD local": guarded(getLocal),
   "PUT local": guarded(putLocal),
+  "DELETE local": guarded(deleteLocal),
 };
 
 /** Requests with a blob, or several, in the body. */
@@ -111,9 +112,8 @@ interface Routed {
 function prepare(context: MainPortContexts["files"], req: IncomingMessage): Promise<unknown> | undefined {
   const [, bucket, name] = (req.url?.startsWith("/files/") && FILES_PATH.exec(pathOf(req))) || [];
   if (!bucket || req.method === "OPTIONS") return undefined;
-  const isDownload = Boolean(name) && (req.method === "GET" || req.method === "HEAD");
   const isUpload = Boolean(name) && (req.method === "PUT" || req.method === "POST");
-  const preparing = context.access.prepare(decoded(bucket), isDownload);
+  const preparing = context.access.prepare(decoded(bucket));
   if (!preparing) return undefined;
   return isUpload ? countUpload(context, preparing, () => null) : preparing;
 }

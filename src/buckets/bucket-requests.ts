@@ -42,19 +42,28 @@ export class BucketRequests {
     const isConfirmed = await replicator.read(() => query() || null, {
       what: "the bucket",
       viaPeer,
-      stale: { api: "s3" },
+      stale: {},
     });
     return isConfirmed ?? replicator.read(query, { what: "the bucket" });
+  }
+
+  /** Like `exists`, for a response that rests on nothing else. A node that is cut off has missed deletions unawares. */
+  async existsNow(bucket: string): Promise<boolean> {
+    const { replicator, buckets } = this.options;
+    if (replicator.provides("localSettings")) {
+      await replicator.read(() => buckets.exists(bucket) || null, { what: "the bucket", stale: {} });
+    }
+    return this.exists(bucket);
   }
 
   list(isWanted?: (bucket: string) => boolean): Promise<string[]> {
     return this.options.replicator.read(() => this.options.buckets.listInSteps(isWanted));
   }
 
-  /** Returns a bucket's settings. They may be stale if CASK_STALE_READS allows that for the S3 API. */
+  /** Returns a bucket's settings. They may be stale if CASK_STALE_READS allows that. */
   settings(bucket: string): Promise<BucketSettings> {
     const { replicator, buckets } = this.options;
-    return replicator.read(() => buckets.settings(bucket), { what: "the bucket", stale: { api: "s3" } });
+    return replicator.read(() => buckets.settings(bucket), { what: "the bucket", stale: {} });
   }
 
   /** Whether versioning is enabled or suspended. It is never switched off, so only a local "no" needs confirming. */
@@ -78,7 +87,7 @@ export class BucketRequests {
     const settings = await replicator.read(() => buckets.settings(bucket), {
       what: "the bucket",
       viaPeer,
-      stale: { api: "s3" },
+      stale: {},
     });
     return settings[name];
   }
@@ -86,7 +95,7 @@ export class BucketRequests {
   /** Whether anonymous clients may read an object. It may be stale, as `settings` may. */
   isPublic(object: Parameters<Buckets["isPublic"]>[0]): Promise<boolean> {
     const { replicator, buckets } = this.options;
-    return replicator.read(() => buckets.isPublic(object), { what: "the bucket", stale: { api: "s3" } });
+    return replicator.read(() => buckets.isPublic(object), { what: "the bucket", stale: {} });
   }
 
   describe(bucket: string): Promise<BucketTotals & { readonly settings: BucketSettings }> {
@@ -103,7 +112,7 @@ export class BucketRequests {
     // This node may have missed that the bucket was deleted.
     const { replicator, buckets } = this.options;
     const exists = () => buckets.exists(bucket) || null;
-    if (await replicator.read(exists, { what: "the bucket", stale: { api: "s3" } })) {
+    if (await replicator.read(exists, { what: "the bucket", stale: {} })) {
       await replicator.write(NO_CHANGE);
       return false;
     }
@@ -133,6 +142,7 @@ export class BucketRequests {
       if (changes.eventRules) replicator.assertAllHave("notifications", "make no events");
       if (changes.ttlSeconds !== undefined) await endExpired(this.options, bucket, changes.ttlSeconds);
       if (changes.createdMs && !buckets.exists(bucket)) await buckets.deleted.addIfVanished(bucket);
+      await buckets.deleted.noteSuccessor(bucket);
       await buckets.set(bucket, changes, how);
       // A conditional write that is still undecided counts as older than the new rules, and sends no notification. Wait
       // for it, so that every write that takes effect after the response does send one.

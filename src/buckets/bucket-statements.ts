@@ -2,6 +2,7 @@ import { WAIT_MAX_MS } from "../core/async/request-limit.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import type { Statement } from "../iam/policy/evaluate.ts";
+import { COCKATIEL_BUCKET } from "../metadata/object-version.ts";
 import { recordQuestion } from "../metadata/record-question.ts";
 import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Buckets } from "./buckets.ts";
@@ -80,21 +81,17 @@ export class BucketStatements {
    * Returns a promise if the request must wait for the current bucket policy before it is authorized.
    *
    * The promise rejects with DONT_KNOW if this node is partitioned. Its peers may be back a moment later, and the
-   * request would then succeed under an outdated policy. With `mayBeStale`, the request accepts a stale answer, so the
-   * last known policy is enough.
+   * request would then succeed under an outdated policy.
    */
-  refresh(bucket: string, mayBeStale = false): Promise<void> | undefined {
+  refresh(bucket: string): Promise<void> | undefined {
     if (bucket.length > BUCKET_MAX_CHARS) return undefined;
     const { clock, replicator } = this.options;
     const cached = this.cache.get(bucket) ?? { result: "failed", untilMs: Number.NEGATIVE_INFINITY, ofPeer: null };
-    const isEnough = ({ result }: CacheEntry) =>
-      result !== "failed" || (mayBeStale && replicator.provides("completeCopy"));
-    // A policy change does not wait for a node that is behind, so such a node asks again for each request. Only a
-    // failure is reused even then, because asking again at once would fail too.
-    const isReusable = cached.result === "failed" || (replicator.provides("localSettings") && !cached.ofPeer);
-    if (clock.nowMs() < cached.untilMs && isReusable && isEnough(cached)) return undefined;
+    // A policy change does not wait for a node that is behind, so such a node asks again for each request.
+    const isReusable = cached.result !== "failed" && replicator.provides("localSettings") && !cached.ofPeer;
+    if (clock.nowMs() < cached.untilMs && isReusable) return undefined;
     return this.answerFor(bucket, cached).then((answer) => {
-      if (isEnough(answer)) return;
+      if (answer.result !== "failed") return;
       throw new CaskError(
         "DONT_KNOW",
         "nodes that did not respond may know more about the bucket: /status/ names them",
@@ -168,12 +165,13 @@ export class BucketStatements {
 
   private read(kind: SettingsRecord, bucket: string) {
     const { replicator } = this.options;
-    // A low quorum keeps a node serving by the settings that it knew last, but a new disk has known none.
+    // For Cockatiel, a node goes on serving by the settings that it knew last, but a new disk has known none.
+    const api = bucket === COCKATIEL_BUCKET ? "cockatiel" : "other";
     const mayBeStale = replicator.provides("completeCopy") || replicator.staleReads === "always";
     return replicator.read<Partial<BucketSettings> | "local" | "stale">(() => "local", {
       what: "the bucket",
       viaPeer: recordQuestion(kind, bucket, (record) => record?.settings ?? {}),
-      stale: mayBeStale ? { api: "s3", mark: () => "stale" } : undefined,
+      stale: mayBeStale ? { api, mark: () => "stale" } : undefined,
     });
   }
 }

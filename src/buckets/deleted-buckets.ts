@@ -10,6 +10,8 @@ import {
   markKeyOf,
   outlivedDeletions,
   SETTINGS_CHANGES,
+  SUCCESSORS,
+  succeededIn,
 } from "../metadata/store/bucket-deletions.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { idAt } from "../metadata/store/order.ts";
@@ -46,10 +48,12 @@ const INHERITED = collection("inherited-restrictions/", { after: text });
 export class DeletedBuckets {
   private readonly metastore: MetadataStore;
   private readonly read;
+  private readonly readSuccessor;
 
   constructor(metastore: MetadataStore) {
     this.metastore = metastore;
     this.read = metastore.records.cached((name) => metastore.records.get(DELETED, name));
+    this.readSuccessor = metastore.records.cached((name) => metastore.records.get(SUCCESSORS, name));
   }
 
   /** Returns the deleted buckets of this name, the oldest first. Throws DONT_KNOW if the record is corrupt. */
@@ -102,12 +106,26 @@ export class DeletedBuckets {
 
   /**
    * Returns the deletions that an object or a setting has outlived, unless the bucket has taken over their restrictions
-   * since.
+   * since. Those that have a successor come without their versioning and object lock.
    */
   outlived(name: string): readonly DeletedBucket[] {
     const record = this.read(name);
     const readMark = (id: string) => this.metastore.records.get(MARKS, markKeyOf(name, id));
-    return record.state === "present" ? outlivedDeletions(record.value.buckets, readMark) : [];
+    const outlived = record.state === "present" ? outlivedDeletions(record.value.buckets, readMark) : [];
+    const hasSuccessor = ({ id }: DeletedBucket) => id <= succeededIn(this.readSuccessor(name));
+    return outlived.map((deleted) => (hasSuccessor(deleted) ? withoutVersioning(deleted) : deleted));
+  }
+
+  /**
+   * Must be called by a request that uses the name, and has just passed the read barrier. If the last bucket of that
+   * name is deleted and nothing has outlived it, the request's bucket is a new one.
+   */
+  async noteSuccessor(name: string): Promise<void> {
+    const follows = this.lastId(name);
+    if (follows === undefined || follows <= succeededIn(this.readSuccessor(name))) return;
+    const { records } = this.metastore;
+    if (records.get(MARKS, markKeyOf(name, follows)).state === "absent")
+      await records.put(SUCCESSORS, name, { follows });
   }
 
   /** Returns the names for which `outlived` has something. */
@@ -183,6 +201,11 @@ export class DeletedBuckets {
 export function withRestrictionsOf(name: string, own: BucketSettings, deleted: DeletedBucket): BucketSettings {
   const access = strictestOrNull(name, own, deleted.settings) ?? unreadable(name);
   return { ...own, ...access, ...withProtections(own, deleted.protections) };
+}
+
+function withoutVersioning(deleted: DeletedBucket): DeletedBucket {
+  const { versioning: _versioning, objectLock: _objectLock, ...liftable } = deleted.protections ?? {};
+  return { ...deleted, protections: liftable };
 }
 
 function merged(name: string, older: DeletedBucket, newer: DeletedBucket): DeletedBucket {

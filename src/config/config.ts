@@ -113,12 +113,15 @@ function complete(values: Values, env: Environment) {
   const ownState = values.CASK_BACKEND === "disk" ? root : path.resolve("data", `state-${values.CASK_PORT}`);
   const scheme = values.CASK_SSL_CERT ? "https" : "http";
   const { CASK_ACCESS_KEYS: keys, CASK_ADMIN_KEY: admin } = values;
+  // Cockatiel promises that an upload needs no more than CASK_WRITE_QUORUM nodes, even if that is one.
+  const usualNamesQuorum = values.CASK_COCKATIEL_PORT ? "write-quorum" : "majority";
   return {
     ...values,
     CASK_ACCESS_KEYS: admin && !keys.some(({ name }) => name === admin.name) ? [admin, ...keys] : keys,
     CASK_BASE_URL: values.CASK_BASE_URL ?? `${scheme}://localhost:${values.CASK_PORT}`,
     CASK_CACHE_BYTES: values.CASK_CACHE_BYTES ?? sizesFor(budgetOf(values)).blobCacheBytes,
     CASK_DISK_BACKEND_ROOT: root,
+    CASK_NAMES_QUORUM: values.CASK_NAMES_QUORUM ?? usualNamesQuorum,
     CASK_STATE_DIR: values.CASK_STATE_DIR ? path.resolve(values.CASK_STATE_DIR) : ownState,
     isScrubConfigured: isScrubConfigured(values),
     /** The settings as people get to see them. Secrets appear as "set". */

@@ -99,8 +99,8 @@ export const SETTINGS = {
     "write-quorum",
     "majority",
   )({
-    default: "write-quorum",
-    example: "majority",
+    shown: "majority; write-quorum with CASK_COCKATIEL_PORT",
+    example: "write-quorum",
     desc: "`majority`: writing an object also needs most of up to five voters, and replicas in two zones",
   }),
   CASK_MAX_REPLICATION: v.replicas({
@@ -437,8 +437,8 @@ export const SETTINGS = {
     "never",
   )({
     default: "auto",
-    example: "never",
-    desc: "Whether a partitioned node serves objects that may be stale (see docs/consistency.md)",
+    example: "always",
+    desc: "`always`: a partitioned node serves objects that may be stale (see docs/consistency.md)",
   }),
   CASK_COCKATIEL_PORT: v.port(1)({ example: "8081", desc: "Port for Cockatiel's API (see docs/moving.md)" }),
   CASK_MEMORY: v.bytes(MEMORY_MIN_BYTES)({

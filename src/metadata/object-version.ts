@@ -267,8 +267,8 @@ type PrivacyHistory = Pick<ObjectDetails, "acl" | "changedAsCurrentMs" | "privat
 /** CASK_STALE_READS. */
 export type StaleReads = "auto" | "always" | "never";
 
-/** The S3 API promises strong consistency. The other APIs prefer a stale answer to none. */
-export type Api = "s3" | "other";
+/** All APIs promise strong consistency, but Cockatiel's serves its immutable objects wherever it takes new ones. */
+export type Api = "cockatiel" | "other";
 
 /** A bucket's TTL. */
 export interface Rule {

@@ -2,6 +2,8 @@
  * How metadata quorums are counted. Requests count the nodes that have answered, and health those that would remain.
  */
 
+import type { StaleReads } from "./object-version.ts";
+
 /**
  * Who must answer a fetch.
  *
@@ -39,9 +41,22 @@ export function majorityOf(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1;
 }
 
-/** Whether only nodes with complete metadata may confirm a change. */
-export function isStrictQuorum(settings: { readonly needsMajority: boolean; readonly staleReads: string }): boolean {
-  return settings.needsMajority || settings.staleReads === "never";
+interface QuorumSettings {
+  /** CASK_NAMES_QUORUM=majority. */
+  readonly needsMajority: boolean;
+  readonly writeQuorum: number;
+  readonly staleReads: StaleReads;
+}
+
+/**
+ * Whether only nodes with complete metadata may confirm a change, and a lowered quorum counts only once all members
+ * know of it. Without these rules, a node that is cut off can miss a write although it believes to be in every quorum.
+ *
+ * A quorum of 1 is safe without them, because a write of a named object then needs an answer from every member. It must
+ * do without them, so that Cockatiel's uploads succeed on any node that is alone.
+ */
+export function isStrictQuorum({ needsMajority, writeQuorum, staleReads }: QuorumSettings): boolean {
+  return needsMajority || staleReads === "never" || (staleReads === "auto" && writeQuorum > 1);
 }
 
 /** Whether two changes can be acknowledged by groups of nodes that have no node in common. */

@@ -1,6 +1,7 @@
 import { Get } from "../blobs/get.ts";
 import { LateUploads } from "../blobs/late-uploads.ts";
 import { Put } from "../blobs/put.ts";
+import { withdrawTwin } from "../blobs/twins.ts";
 import { UncheckedReplicas } from "../blobs/unchecked-replicas.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
 import { UploadJournal } from "../blobs/upload-journal.ts";
@@ -48,9 +49,15 @@ export function buildBlobs(options: BlobsOptions) {
   const journal = new UploadJournal({ view, random: options.random });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
   const unchecked = new UncheckedReplicas({ view, vouchServer, log });
+  const removeReplica = async (key: Key) => {
+    cache.delete(key);
+    if (backend.mayBeHere(key)) await localPeer.remove(key);
+    cache.delete(key); // a download may have put it back meanwhile
+  };
   const put = new Put({
     ...replication,
     onUnchecked: (node, key, sizeBytes) => void unchecked.check(node, key, sizeBytes),
+    withdrawTwin: (key, nodes) => withdrawTwin(key, nodes, { self: localPeer.uuid, removeOwn: removeReplica, log }),
     onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,
     journal,
@@ -61,5 +68,5 @@ export function buildBlobs(options: BlobsOptions) {
     maxUploadBytes,
     clock,
   });
-  return { cache, get, put, journal, vouchServer, slowPeers, lateUploads };
+  return { cache, get, put, removeReplica, journal, vouchServer, slowPeers, lateUploads };
 }

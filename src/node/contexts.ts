@@ -118,7 +118,7 @@ export function mainPortContexts(
 ): MainPortContexts {
   const { config, members, replicas, objectLayer, guards, lostBlobs } = parts;
   const { cluster } = members;
-  const { get, put, journal, vouchServer } = parts.blobs;
+  const { get, put, removeReplica, journal, vouchServer } = parts.blobs;
   const { sessions, logins, browsers } = guards;
   const page = { ...base, cluster, version: BUILD, settings: config.shown };
   return {
@@ -140,6 +140,7 @@ export function mainPortContexts(
       ...pick(replicas, "backend", "writes", "localPeer"),
       ...pick(objectLayer, "exchange", "decider", "comparison"),
       secrets: guards.secrets,
+      removeReplica,
       vouchServer,
       journal,
       status,

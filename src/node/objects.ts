@@ -48,9 +48,8 @@ interface ObjectPartsOptions extends Services {
   readonly metastore: MetadataStore;
   readonly cluster: Pick<Members["cluster"], "view" | "hasForgotten">;
   readonly heartbeat: Pick<Members["heartbeat"], "assertSameCluster">;
-  readonly blobs: Pick<Blobs, "put" | "get" | "cache" | "slowPeers">;
-  readonly localPeer: Pick<Replicas["localPeer"], "remove">;
-  readonly backend: Pick<Replicas["backend"], "mayBeHere" | "nextMaybeHere">;
+  readonly blobs: Pick<Blobs, "put" | "get" | "removeReplica" | "slowPeers">;
+  readonly backend: Pick<Replicas["backend"], "nextMaybeHere">;
   readonly settings: Pick<Config, "CASK_FILES_KEEP" | "CASK_STALE_READS"> &
     Partial<Pick<Config, "CASK_NAMES_QUORUM" | "CASK_ENCRYPTION_KEYS" | "CASK_ENCRYPT_ALL">> &
     Pick<GarbageCollectorOptions, "purgeAfterMs"> &
@@ -144,14 +143,11 @@ function buildReplicator(options: ObjectPartsOptions, buckets: Buckets, onRemova
 }
 
 function buildCollector(options: ObjectPartsOptions, services: LayerServices): GarbageCollector {
-  const { blobs, backend, localPeer, settings, wiring } = options;
+  const { blobs, backend, settings, wiring } = options;
   return new GarbageCollector({
     ...services,
     ...wiring.collector,
-    removeReplica: async (key) => {
-      blobs.cache.delete(key);
-      if (backend.mayBeHere(key)) await localPeer.remove(key);
-    },
+    removeReplica: blobs.removeReplica,
     nextReplica: (from) => backend.nextMaybeHere(from),
     keepMs: settings.CASK_FILES_KEEP,
     purgeAfterMs: settings.purgeAfterMs,

@@ -149,9 +149,7 @@ export class Objects {
     return !row.publication.isRecorded && row.expiresMs === byTtlMs ? null : row.expiresMs;
   }
 
-  /**
-   * Returns the current version. CASK_STALE_READS says for each API whether an uncertain answer is better than none.
-   */
+  /** Returns the current version, or an uncertain one if CASK_STALE_READS allows that for the API. */
   find(bucket: string, name: string, api: Api = "other"): Promise<ObjectVersion> {
     return this.lookup.find(bucket, name, api);
   }

@@ -58,13 +58,13 @@ export class UniqueObjects {
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
   async find(name: string): Promise<ObjectVersion> {
     if (this.isDeleted(name)) throw new CaskError("NOT_FOUND", "the object was deleted");
-    return this.options.objects.find(this.options.bucket, name);
+    return this.options.objects.find(this.options.bucket, name, "cockatiel");
   }
 
   /** Rejects with NOT_FOUND if no node has the object. */
   async remove(name: string, by?: string): Promise<void> {
     const { bucket, replicator, metastore } = this.options;
-    await this.options.objects.find(bucket, name).catch((error: unknown) => {
+    await this.options.objects.find(bucket, name, "cockatiel").catch((error: unknown) => {
       if (hashIn(name) === null || !hasCode(error, "DONT_KNOW")) throw error;
     });
     await replicator.write({

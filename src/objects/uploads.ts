@@ -131,6 +131,7 @@ export class Uploads {
         isRefused = true;
         throw error;
       });
+      if (needs !== "nothing") await this.noteSuccessor(bucket, known);
       return this.commit(row, object);
     };
     const { version, isNew, copies } = await admitted().catch(async (error: unknown) => {
@@ -337,7 +338,15 @@ export class Uploads {
   async publish({ expected, upload }: PublishRequest): Promise<void> {
     const { replicator } = this.options;
     const begun = await replicator.begin({ needs: expected === undefined ? "order" : "decider" });
-    await this.commit(await upload(await replicator.admit(begun)), { expected });
+    const known = await replicator.admit(begun);
+    const row = await upload(known);
+    await this.noteSuccessor(row.bucket, known);
+    await this.commit(row, { expected });
+  }
+
+  /** An upload creates its bucket if there is none. */
+  private async noteSuccessor(bucket: string, { silent }: Known): Promise<void> {
+    if (silent.length === 0) await this.options.buckets.deleted.noteSuccessor(bucket);
   }
 
   /** Makes a conditional write. With versioning, the response describes the new version, so its row is pulled. */

@@ -53,7 +53,7 @@ export interface PeerConnectionOptions {
 export type Answer = Dispatcher.ResponseData;
 
 export interface PeerRequest {
-  readonly method: "GET" | "HEAD" | "PUT" | "POST";
+  readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
   /** Relative to the base URL. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;

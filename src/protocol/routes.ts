@@ -62,7 +62,7 @@ const TABLE = {
     methods: { GET: "read", PUT: "write", POST: "read", DELETE: "write", PROPFIND: "read", OPTIONS: "nothing" },
     path: /^\/cache\//,
   },
-  replica: { at: ["/local/<key>/"], methods: { GET: "node", PUT: "node" }, name: "local" },
+  replica: { at: ["/local/<key>/"], methods: { GET: "node", PUT: "node", DELETE: "node" }, name: "local" },
   heartbeat: { at: [PATH.heartbeat], methods: { POST: "operate" } },
   webhooks: { at: ["/webhooks/"], methods: { GET: "inspect", POST: "operate" } },
   drain: { at: ["/drain/"], methods: { POST: "operate" } },

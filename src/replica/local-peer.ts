@@ -273,7 +273,7 @@ export class LocalPeer implements Peer {
     }
   }
 
-  /** Deletes the replica of a deleted blob. Resolves when it is certainly gone. */
+  /** Deletes the replica of a deleted blob or a rejected upload. Resolves when it is certainly gone. */
   remove(key: Key): Promise<void> {
     return this.mutex.run(key, async () => {
       const stat = await this.stat(key);

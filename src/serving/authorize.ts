@@ -4,7 +4,7 @@ import type { ListFilter } from "../access/list-filter.ts";
 import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import type { ConditionValues, Question } from "../iam/policy/evaluate.ts";
-import type { Api, ObjectVersion } from "../metadata/object-version.ts";
+import type { ObjectVersion } from "../metadata/object-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { pathOf } from "../protocol/routes.ts";
 import { noteForAudit } from "./audit/audit.ts";
@@ -44,11 +44,10 @@ export async function publicObject(
     readonly scope: string;
   },
   refusal: unknown,
-  api: Api = "other",
 ): Promise<ObjectVersion> {
   const { bucket, scope: name } = question;
   if (!lacksPermission(refusal) || bucket === "" || name === "") throw refusal;
-  const file = await objects.find(bucket, name, api).catch((error: unknown) => {
+  const file = await objects.find(bucket, name).catch((error: unknown) => {
     // As in S3, only those who may list the object learn that it is missing.
     const mayKnow = () =>
       access.may(caller, { ...question, file: {} }) &&
@@ -57,7 +56,7 @@ export async function publicObject(
   });
   const { acl } = file.details;
   // The lookup may have revealed that this node is behind, and so has authorized the request by an old policy.
-  if (!objects.metadataStatus.provides("localSettings")) await access.prepare(bucket, api !== "s3");
+  if (!objects.metadataStatus.provides("localSettings")) await access.prepare(bucket);
   // While the bucket's grants are unknown, only the object's own ACL can make it public.
   const isUndecided = () =>
     acl === undefined || (acl !== "private" && !access.decide(caller, { ...question, file: { acl } }).statement);

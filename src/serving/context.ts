@@ -20,6 +20,7 @@ import type { Join } from "../cluster/join.ts";
 import type { Placements } from "../cluster/placements.ts";
 import type { Clock } from "../core/async/clock.ts";
 import type { Worker } from "../core/async/worker.ts";
+import type { Key } from "../core/key.ts";
 import type { Logger, LogRing } from "../core/log.ts";
 import type { Metrics } from "../core/metrics.ts";
 import type { Random } from "../core/random.ts";
@@ -190,6 +191,7 @@ export interface PeerContext extends BaseContext {
   readonly backend: Pick<Backend, "stage" | "store">;
   readonly writes: WriteState;
   readonly localPeer: LocalPeer;
+  readonly removeReplica: (key: Key) => Promise<void>;
   readonly journal: UploadJournal;
   readonly vouchServer: VouchServer;
   readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;

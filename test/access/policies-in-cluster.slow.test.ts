@@ -127,12 +127,11 @@ test("a node that missed a bucket policy's Deny, or has a new disk, fetches it b
   expect(await beforeAndAfter(fresh)).toEqual([true, false]);
 });
 
-test("a node that is cut off decides only stale downloads by its policy, and asks again at once", async () => {
+test("a node that is cut off decides nothing by its policy, and asks again at once", async () => {
   const { network, open, a, b, c } = await openCluster();
   network.apart = "c";
   for (const { buckets } of [a, b]) await buckets.set("docs", DENYING);
   await network.clock.advance(20_000);
-  await c.access.prepare("docs", true);
   await expect(c.access.prepare("docs")).rejects.toMatchObject({ code: "DONT_KNOW" });
   network.apart = "";
   await c.access.prepare("docs");
@@ -141,7 +140,7 @@ test("a node that is cut off decides only stale downloads by its policy, and ask
   network.apart = "c";
   await network.replaceDisk("c");
   const fresh = open("c");
-  await expect(fresh.access.prepare("docs", true)).rejects.toMatchObject({ code: "DONT_KNOW" });
+  await expect(fresh.access.prepare("docs")).rejects.toMatchObject({ code: "DONT_KNOW" });
   fresh.replicator.staleReads = "always";
   await fresh.access.prepare("docs");
 });

@@ -1,6 +1,7 @@
 import { getEventListeners } from "node:events";
 import { replicate } from "../../src/blobs/replicate.ts";
-import { keyOfBytes } from "../../src/core/key.ts";
+import type { ViewNode } from "../../src/cluster/cluster-view.ts";
+import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -195,6 +196,41 @@ test("rejects the upload if any node has other bytes under the same key", async 
   const { peers, run } = await setUp();
   (peers[2] as FakePeer).onPut = "collision";
   await expect(run()).rejects.toMatchObject({ code: "KEY_COLLISION" });
+});
+
+describe("an upload that collides", () => {
+  async function collide(prepare: (peers: FakePeer[]) => void) {
+    const { peers, clock, upload, view } = await setUp();
+    prepare(peers);
+    const withdrawn: string[] = [];
+    const withdrawTwin = async (_key: Key, nodes: readonly ViewNode[]) =>
+      void withdrawn.push(...nodes.map(({ uuid }) => uuid));
+    const uploading = replicate({ upload, view, clock }, { ...IDLE.put, withdrawTwin });
+    await expect(uploading).rejects.toMatchObject({ code: "KEY_COLLISION" });
+    return { withdrawn, puts: peers.map((peer) => peer.puts) };
+  }
+
+  test("is not offered to the nodes after its owners", async () => {
+    const outcome = await collide((peers) => {
+      for (const peer of peers.slice(0, 3)) peer.onPut = "collision";
+    });
+    expect(outcome).toEqual({ withdrawn: [], puts: [1, 1, 1, 0, 0] });
+  });
+
+  test("is withdrawn from an owner that stores it after the refusal, but not from one that had these bytes", async () => {
+    const { withdrawn } = await collide((peers) => {
+      const [refusing, late, knowing] = peers as [FakePeer, FakePeer, FakePeer];
+      refusing.onPut = "collision";
+      knowing.blobs.set(KEY, BYTES);
+      const put = late.put.bind(late);
+      late.put = async (key, source, signal) => {
+        await settle();
+        signal?.throwIfAborted();
+        return put(key, source);
+      };
+    });
+    expect(withdrawn).toEqual(["n1"]);
+  });
 });
 
 test("skips read-only and dead nodes, and tries suspect nodes last", async () => {

@@ -14,7 +14,7 @@ function setUp() {
         writes: { inConflict: false },
         put: { outcomes },
         declaredBuckets: {},
-        replicator: { provides: () => true },
+        replicator: { provides: () => true, voting: () => ({ voters: [] }) },
       } as never,
       "main",
     );

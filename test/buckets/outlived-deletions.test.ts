@@ -1,8 +1,8 @@
-import { accessSettingsOf } from "../../src/buckets/restrictions.ts";
+import { accessSettingsOf, protectionsOf } from "../../src/buckets/restrictions.ts";
 import type { BucketSettings } from "../../src/buckets/settings.ts";
 import { POLICY } from "../../src/buckets/settings-records.ts";
 import { settingsOfPolicy } from "../../src/iam/policy/bucket-policy.ts";
-import { etagOf } from "../../src/metadata/object-version.ts";
+import { etagOf, type ObjectVersion } from "../../src/metadata/object-version.ts";
 import { idAt } from "../../src/metadata/store/order.ts";
 import { restoreVersion } from "../../src/objects/restore.ts";
 import { allow, deny, forEverybody } from "../support/access/policies.ts";
@@ -58,8 +58,8 @@ async function openWithLateDeletion() {
 }
 
 /** Node b publishes an object, and is silent while the bucket is deleted. */
-async function openWithLateObject() {
-  const nodes = await openBucket();
+async function openWithLateObject(more: Partial<BucketSettings> = {}) {
+  const nodes = await openBucket(more);
   const { a, b, finish } = nodes;
   await nodes.partition();
   const upload = { id: b.metastore.newId(), object: OBJECT, follows: b.objects.buckets.deleted.followed("docs") };
@@ -141,6 +141,50 @@ test("a new bucket of the name keeps its own restrictions, and does not publish 
   await reunite();
   expect(effectsAt(b)).toEqual(["Deny", "Deny"]);
   expect(b.objects.buckets.isPublic(OBJECT)).toBe(false);
+});
+
+describe.each([
+  { by: "CreateBucket", create: (node: ObjectNode) => node.objects.bucketRequests.create("docs", {}) },
+  { by: "an upload", create: (node: ObjectNode) => node.put("of the new owner", { name: "first" }) },
+])("a bucket that was created by $by after the deletion of one with a compliance retention", ({ create }) => {
+  async function openSuccessor() {
+    const nodes = await openWithLateObject({ objectLock: { byDefault: { mode: "COMPLIANCE", years: 10 } } });
+    await nodes.finish<unknown>(create(nodes.a));
+    await nodes.reunite();
+    return nodes;
+  }
+
+  test.each([false, true])("gets neither its lock nor its versioning (taken over: %s)", async (isTakenOver) => {
+    const { a, b, reunite, finish } = await openSuccessor();
+    if (isTakenOver) await finish(a.objects.buckets.takeOverOutlived());
+    await reunite();
+    for (const node of [a, b]) {
+      expect(protectionsOf(settingsAt(node))).toEqual({});
+      expect(effectsAt(node)).toEqual(["Deny"]);
+      const { version } = await finish(node.put("later", { name: "later" }));
+      expect(version.details.retention).toBeUndefined();
+      expect(version.details.isVersioned).toBeUndefined();
+    }
+  });
+
+  test("lets its owner delete the late object, although that has the retention", async () => {
+    const { a, finish } = await openSuccessor();
+    const late = a.current() as ObjectVersion;
+    expect(late.details.retention).toMatchObject({ mode: "COMPLIANCE" });
+    await finish(a.objects.history.change(late, { kind: "destroy", mayBypass: false }));
+    expect(a.current()).toBeNull();
+  });
+});
+
+test("a bucket that has outlived its deletion keeps its objects locked after further uploads and settings", async () => {
+  const { a, b, reunite, finish } = await openWithLateDeletion();
+  await reunite();
+  await finish(b.put("next", { name: "next" }));
+  await finish(b.objects.bucketRequests.set("docs", { isEncrypted: true }));
+  await reunite();
+  const destroying = a.objects.history.change(a.current() as ObjectVersion, { kind: "destroy", mayBypass: false });
+  await expect(finish(destroying)).rejects.toMatchObject({ code: "FORBIDDEN" });
+  expect(settingsAt(a)).toMatchObject(PROTECTIONS);
 });
 
 test("an upload after a completed deletion starts a new bucket, also for a node that learns of both at once", async () => {

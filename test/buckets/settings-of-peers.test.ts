@@ -1,5 +1,5 @@
 import { BucketStatements } from "../../src/buckets/bucket-statements.ts";
-import { CaskError } from "../../src/core/errors.ts";
+import { CaskError, ignoring } from "../../src/core/errors.ts";
 import { evaluate } from "../../src/iam/policy/evaluate.ts";
 import { type ObjectNode, openObjectNodes } from "../support/metadata/object-nodes.ts";
 import { addObject } from "../support/metadata/rows.ts";
@@ -20,7 +20,7 @@ async function whileBehind(acl: Acl, change: (peer: ObjectNode) => Promise<unkno
 
   const statements = new BucketStatements({ ...network.parts, buckets: a.objects.buckets, replicator: a.replicator });
   async function isPublic(): Promise<boolean | "unknown"> {
-    await finish(Promise.resolve(statements.refresh("docs", true)));
+    await finish(Promise.resolve(statements.refresh("docs")?.catch(ignoring("DONT_KNOW"))));
     if (!statements.areKnown("docs")) return "unknown";
     const sources = { key: [], anonymous: [], bucket: statements.statements("docs") };
     return evaluate(sources, { action: "s3:GetObject", bucket: "docs", scope: "a", file: {} }, {}).isAllowed;

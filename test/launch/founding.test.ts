@@ -87,7 +87,7 @@ test("a running node ends the wait for others only once it has data, and passes 
   const started = a.start([running.url, silent.url]);
   await a.logs(`waiting for ${silent.url}`);
   await until("a blob is stored", async () => (await fetch(node.url, { method: "POST", body: "data" })).ok);
-  expect((await started).nodes).toMatchObject([{ CASK_NAMES_QUORUM: "write-quorum" }]);
+  expect((await started).nodes).toMatchObject([{ CASK_WRITE_QUORUM: undefined }]);
   expect(a.members()).toEqual([running.url]);
 });
 

@@ -186,11 +186,7 @@ describe("drives without a layout record", () => {
   });
 
   test.each([
-    [
-      "keep their quorums if each machine has one drive",
-      "http://m3:9001",
-      { CASK_NAMES_QUORUM: "write-quorum", CASK_WRITE_QUORUM: undefined },
-    ],
+    ["keep their write quorum if each machine has one drive", "http://m3:9001", { CASK_WRITE_QUORUM: undefined }],
     ["get a majority beside a machine with several drives", "http://m2:9002", MAJORITY],
   ])("%s", async (_what, third, quorums) => {
     writeNode("d", "a", { b: "http://m2:9001", c: third });

@@ -5,10 +5,9 @@
 {{- if and $several (include "cask.isOn" .Values.open) }}{{ fail "several disks need keys: set open to false" }}{{ end }}
 {{- $replication := get (.Values.settings | default dict) "CASK_REPLICATION" | default (min 3 (mul $nodes $disks)) }}
 {{- $env := dict "CASK_REPLICATION" $replication "CASK_S3_API_PORT" 9000 "CASK_DISK_BACKEND_ROOT" "/data/node" }}
-{{- /* More than half of the nodes keeps reads consistent. The default is all replicas. */}}
+{{- /* Uploads go on while most nodes run. The default is all replicas. */}}
 {{- $majority := add1 (div $nodes 2) }}
 {{- if lt $majority (int $replication | default $nodes) }}{{ $_ := set $env "CASK_WRITE_QUORUM" $majority }}{{ end }}
-{{- if and (gt $nodes 3) (gt $majority (int $replication)) }}{{ $_ := set $env "CASK_NAMES_QUORUM" "majority" }}{{ end }}
 {{- /* `cask server` runs a node for each disk, and sets the quorums. */}}
 {{- if $several }}{{ $env = dict "CASK_REPLICATION" $replication "CASK_PORT" 8080 "CASK_HISTORY_GIVES_WAY" "false" "CASK_PUBLIC_METRICS" "main" }}{{ end }}
 {{- /* A node with neighbors is not ready until it has met one. */}}

@@ -37,7 +37,7 @@ async function answer(context: ObjectApiContext, req: IncomingMessage, res: Serv
   const questionAbout = (scope: string) => ({ action, bucket: COCKATIEL_BUCKET, scope, ...FOR_WHOLE_KEYS }) as const;
   const check = (scope: string) => context.access.check(req, questionAbout(scope));
   const name = decodePath(pathOf(req).slice(1));
-  await context.access.prepare(COCKATIEL_BUCKET, isRead);
+  await context.access.prepare(COCKATIEL_BUCKET);
   check(name);
   if (isRead && name === "_status") return sendJson(res, 200, await statusOf(context));
   const exchange = { context, req, res };

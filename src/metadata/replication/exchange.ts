@@ -21,6 +21,7 @@ import {
 import { LONG_ANSWER_PARTS_COUNT } from "../store/backlog/backlog.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { marksIn } from "../store/version-vectors.ts";
+import { Doubt } from "./doubt.ts";
 import { IncomingChanges, type IncomingOptions } from "./incoming-changes.ts";
 import { Link } from "./link.ts";
 import type { Members, MembersOptions } from "./members.ts";
@@ -60,6 +61,7 @@ export interface ExchangeOptions extends ExchangeHooks, IncomingOptions, Members
 export class Exchange {
   readonly incoming: IncomingChanges;
   readonly speeds: PeerSpeeds;
+  readonly doubt: Doubt;
   /** For waits whose end fails a request. They go on while a fetch is unanswered, but its peer shows signs of life. */
   readonly lenientClock: Clock;
   /** A logical clock that each `fetchUntil` advances. A call counts only answers requested in its turn or later. */
@@ -77,6 +79,7 @@ export class Exchange {
     this.startedMs = options.clock.nowMs();
     this.incoming = new IncomingChanges(options);
     this.speeds = new PeerSpeeds(options);
+    this.doubt = new Doubt(options.metastore, options.members);
     this.lenientClock = lenient(options.clock, () => {
       // If this node is slow to store changes, the link is not to blame.
       const fetching = this.incoming.mayBeNewer() ? [] : this.everyone.filter((link) => link.isFetching);
@@ -110,16 +113,6 @@ export class Exchange {
   get answers(): Answers {
     const known = this.all.filter((link) => (link.hasAnsweredLately && !link.isUnresponsive) || link.isSilent);
     return Object.fromEntries(known.map((link) => [link.uuid, !link.isSilent]));
-  }
-
-  /**
-   * Whether a peer has shown changes of this node that the local database lacks, and has not yet answered a fetch.
-   * Until it does, nobody knows whether the database is an old copy, so it must not count toward a read quorum. That
-   * matters if the peers reach this node but it can't fetch from them: with a quorum of all nodes, it would otherwise
-   * answer alone, with the objects and the access rights of the past.
-   */
-  get hasLostOwnChanges(): boolean {
-    return this.all.some((link) => this.isShownLostChanges(link, link.versionVector));
   }
 
   private header(): Header {
@@ -201,6 +194,7 @@ export class Exchange {
       const knowsSame = header === undefined || members.knowsSameAs(header);
       const hasMetadata = !end.lacksNames;
       link.answer = { ...asked, versionVector: end.seen, hasMetadata, isComplete, hasLease, header, knowsSame };
+      this.doubt.end(uuid);
       if (end.isCurrent) link.currentTurn = asked.turn;
       if (end.settled) void settled.add({ ...end.seen, ...end.settled });
     });
@@ -251,7 +245,7 @@ export class Exchange {
   private noteAnswer(uuid: string, header: Header | undefined, seen: Vector): Link {
     this.assertKnown(uuid); // it may have been removed meanwhile
     const link = this.note(uuid, header);
-    link.versionVector = seen;
+    this.noteVersionVector(link, seen);
     link.answeredMs = this.options.clock.nowMs();
     link.askedMs = undefined;
     link.failure = undefined;
@@ -264,6 +258,11 @@ export class Exchange {
     link.incarnation = header?.life;
     if (header) Object.assign(link, { isComplete: header.isComplete, answers: header.answers ?? {} });
     return link;
+  }
+
+  private noteVersionVector(link: Link, seen: Vector): void {
+    link.versionVector = seen;
+    if (!link.answer) this.doubt.examine(link.uuid, seen);
   }
 
   private assertKnown(uuid: string): void {
@@ -279,36 +278,29 @@ export class Exchange {
     if (!view().node(member)?.peer.member) return this.changesFor(undefined, { seen: since, bookmark });
     const { answer } = this.link(member);
     const link = this.note(member, header);
-    link.versionVector = seen;
+    this.noteVersionVector(link, seen);
     if (header && members.knowsSameAs(header) && !(answer?.knowsSame && answer.header?.life === header.life))
       this.options.onPeerReady();
     // The peer reaches this node, so retry the other direction. An idle node would not do so by itself.
     if (link.isSilent) link.fetch.run().catch(() => undefined);
     // The peer has caught up. It gets leases again once it confirms an announcement.
     if (link.isLate && covers(seen, metastore.table.versionVector())) link.announce.run().catch(() => undefined);
-    const mayBeOldCopy = () => members.isComplete && this.isShownLostChanges(link, seen);
-    if (mayBeOldCopy()) await untilAny(this.options.clock, OLD_COPY_WAIT_MS, [link.fetch.run()], () => !mayBeOldCopy());
+    const isDoubtedByPeer = () => members.isComplete && this.doubt.isRaisedBy(member);
+    if (isDoubtedByPeer()) {
+      await untilAny(this.options.clock, OLD_COPY_WAIT_MS, [link.fetch.run()], () => !isDoubtedByPeer());
+    }
     const isCurrent =
       wantsCurrent && !members.delegates && (await this.forLearners.readBarrier(wantsCurrent === "often"));
     await members.saved();
+    // Whoever has raised the doubt, this peer may lack the same writes, and the two must not make up a quorum.
+    const mayBeOldCopy = isDoubtedByPeer() || this.doubt.isOpen;
     // A peer that does not know about learners would count a learner's answer toward its quorum.
     return this.changesFor(
       link,
       { seen: since, bookmark },
-      mayBeOldCopy() || (members.isLearner && lacks("learners", { header })),
+      mayBeOldCopy || (members.isLearner && lacks("learners", { header })),
       isCurrent,
     );
-  }
-
-  /**
-   * Whether the peer has changes that originated here but are missing here, perhaps in a retired series. Its first
-   * answer reveals whether this database was restored from a copy, or a power cut only lost a pending version.
-   */
-  private isShownLostChanges({ answer }: Link, seen: Vector): boolean {
-    const { owner, table } = this.options.metastore;
-    if (answer || Object.keys(seen).length === 0) return false;
-    const own = Object.keys(seen).filter((series) => series.startsWith(owner));
-    return !table.has(Object.fromEntries([...own, ...marksIn(seen)].map((series) => [series, seen[series] ?? 0])));
   }
 
   /** `countsAsIncomplete` marks the answer as incomplete, so that the peer does not count it toward a quorum. */
@@ -372,7 +364,7 @@ export class Exchange {
   }
 
   private async storeCarried({ from, since, versions }: Announcement, seen: Vector): Promise<void> {
-    this.link(from).versionVector = seen;
+    this.noteVersionVector(this.link(from), seen);
     if (!versions || !this.options.metastore.table.has({ ...seen, ...since })) return;
     const end = { seen, purged: {}, isComplete: false, wallMs: 0, lacksNames: false };
     await this.incoming.storeCarried({ versions, end });

@@ -28,7 +28,7 @@ type HasAnswered = (link: Link) => boolean;
  *
  * The promise ends where no node can know better: if all holders of a change have lost it (see `lacking`), or if this
  * node, or a peer whose answer it counts, is an old copy that does not know it. Such a node passes for complete until
- * it meets a peer that has one of its later changes (see `awaitsFirstAnswers`).
+ * it meets a peer that has one of its later changes (see `Doubt`).
  */
 export class Freshness {
   /** When the last successful `pull("keys")` as a voter began. It stays valid if the node resigns. */
@@ -51,7 +51,7 @@ export class Freshness {
     const { members, exchange } = this.options;
     if (!members.isComplete || !members.areKnown || members.isLearner) return false;
     const { others } = members;
-    if (others.length < members.leastQuorum) return !this.awaitsFirstAnswers && !exchange.hasLostOwnChanges;
+    if (others.length < members.leastQuorum) return !this.awaitsFirstAnswers && !exchange.doubt.isOpen;
     const isLeased = (uuid: string) => exchange.link(uuid).isLeased;
     return !exchange.hasLeft && others.every(isLeased) && members.nodes.every(({ uuid }) => isLeased(uuid));
   }
@@ -176,7 +176,7 @@ export class Freshness {
     // An incomplete node can't rely on its own list of members. It needs that of a complete one.
     if (!members.isComplete && unheard.length === ofMembers.length) return false;
 
-    const isUnheardItself = members.isListed && (!members.isComplete || exchange.hasLostOwnChanges);
+    const isUnheardItself = members.isListed && (!members.isComplete || exchange.doubt.isOpen);
     // A new node has never met a member that was just removed. A complete one has what that member confirmed.
     const unlisted = members.isComplete ? [] : ofMembers.flatMap(({ answer }) => members.unlistedIn(answer?.header));
     const unheardCount = unheard.length + Number(isUnheardItself) + new Set(unlisted).size;

@@ -25,7 +25,7 @@ export interface ReadOptions<T> {
   /** Lets a peer answer while the local metadata is incomplete or behind. */
   readonly viaPeer?: { readonly question: Question; readonly resultOf: (answer: Listing) => T } | undefined;
   /** Accepts a possibly stale, non-null result if CASK_STALE_READS allows that for the API. `mark` labels it. */
-  readonly stale?: { readonly api: Api; readonly mark?: (result: NonNullable<T>) => T } | undefined;
+  readonly stale?: { readonly api?: Api; readonly mark?: (result: NonNullable<T>) => T } | undefined;
 }
 
 /** Strongly consistent reads: pass the read barrier, run the query, then settle the rows that it depends on. */
@@ -88,17 +88,23 @@ export class Reads {
   }
 
   private uncertain<T>(result: T, { stale, scope }: ReadOptions<T>, why: string): T {
-    const { staleReads, members, settling, exchange, clock } = this.options;
+    const { exchange, clock } = this.options;
     if (scope && "name" in scope && exchange.incoming.mayBeNewer(scope.bucket, scope.name)) {
       throw new CaskError("DONT_KNOW", "this node knows of a newer version, but can't write its metadata database");
     }
-    const mode = staleReads();
-    // With a majority quorum, S3 never gets a stale answer, not even just after the others became reachable again.
-    const takesUploads = members.isQuorumLow && settling.isReachable();
-    const isAllowed = mode === "always" || (mode === "auto" && (stale?.api === "other" || takesUploads));
-    if (!stale || !isAllowed || result === null || result === undefined) throw new CaskError("DONT_KNOW", why);
+    if (!stale || !this.allowsStale(stale.api) || result === null || result === undefined) {
+      throw new CaskError("DONT_KNOW", why);
+    }
     this.stale.count++;
     this.stale.lastMs = clock.nowMs();
     return stale.mark ? stale.mark(result) : result;
+  }
+
+  private allowsStale(api: Api | undefined): boolean {
+    const { staleReads, members, settling } = this.options;
+    const mode = staleReads();
+    if (mode !== "auto") return mode === "always";
+    const takesUploadsInMinority = !members.needsMajority && members.isQuorumLow && settling.isReachable();
+    return api === "cockatiel" && takesUploadsInMinority;
   }
 }

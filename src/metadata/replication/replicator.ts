@@ -60,10 +60,10 @@ export interface MetadataServices extends Services {
 export interface Preparation {
   /**
    * - `current`: this node has every acknowledged change. Otherwise the change is refused with DONT_KNOW.
-   * - `order`: the same, except with a low quorum. There the change goes on, and clocks order it.
-   * - `nothing`: no earlier change can matter, as for a unique object key.
-   *
-   * With CASK_STALE_READS=never, these three mean `current`. `decider` is for a change with a condition.
+   * - `order`: the same, except with a low quorum and CASK_STALE_READS=always. Clocks then order the change.
+   * - `nothing`: no earlier change can matter, as for a unique object key. With CASK_STALE_READS=never, it means
+   *   `current`.
+   * - `decider`: the change has a condition.
    */
   readonly needs: "current" | "order" | "nothing" | "decider";
   /** The caller replicates object data between `begin` and `admit`, which may take long. */
@@ -144,7 +144,11 @@ export class Replicator {
     // Read and write quorums.
     const quorumOptions = this.quorumOptions();
     this.freshness = new Freshness(quorumOptions);
-    this.settling = new Settling({ ...quorumOptions, isStrict: () => isStrictQuorum(this) });
+    const isStrict = () => {
+      const { needsMajority, writeQuorum } = this.members;
+      return isStrictQuorum({ needsMajority, writeQuorum, staleReads: this.staleReads });
+    };
+    this.settling = new Settling({ ...quorumOptions, isStrict });
     this.sync = new Sync({ ...quorumOptions, freshness: this.freshness });
 
     // The operations that use these quorums.
@@ -320,10 +324,10 @@ export class Replicator {
   }
 
   private assertOrdered({ silent }: Known, { needs }: Preparation): void {
-    const isStrict = this.staleReads === "never";
-    if (isStrict && !this.members.isComplete)
+    if (this.staleReads === "never" && !this.members.isComplete)
       throw new CaskError("DONT_KNOW", "this node lacks metadata: use another one");
-    if (silent.length === 0 || (needs === "order" && this.members.isQuorumLow && !isStrict)) return;
+    const mayGoByClock = needs === "order" && this.staleReads === "always" && this.members.isQuorumLow;
+    if (silent.length === 0 || mayGoByClock) return;
     const why = "nothing was changed, because these nodes did not respond, and may know of other changes";
     throw new CaskError("DONT_KNOW", `${why}: ${silent.join(", ")}`);
   }
@@ -458,7 +462,7 @@ export class Replicator {
    */
   get isStuckInDoubt(): boolean {
     const mayAnswer = (link: Link) => link.answer !== undefined && link.failure === undefined && !link.isSilent;
-    return this.exchange.hasLostOwnChanges && this.freshness.lacking("quorum", mayAnswer).length > 0;
+    return this.exchange.doubt.isOpen && this.freshness.lacking("quorum", mayAnswer).length > 0;
   }
 
   /** Whether gossip says that more than half of the nodes run. */

@@ -14,7 +14,7 @@ const OTHERS_WAIT_MS = 1_000;
 const LATE_CHECK_EVERY_MS = 50;
 
 export interface SettlingOptions extends FreshnessOptions {
-  /** CASK_STALE_READS=never, or CASK_NAMES_QUORUM=majority. */
+  /** See `isStrictQuorum`. */
   readonly isStrict: () => boolean;
 }
 
@@ -64,8 +64,8 @@ export class Settling {
     this.failedMs = isReached ? Number.NEGATIVE_INFINITY : clock.nowMs();
     if (isReached) return;
     const silent = exchange.all.filter((link) => !answering().includes(link));
-    const needed = `${Math.max(members.quorum, copies === "quorum" || copies === "read" ? 0 : members.majority)}`;
-    throw tooFew(`${needed} nodes are needed (${this.setting}), but fewer respond`, this.reasonsOf(silent));
+    const needed = Math.max(this.needed, copies === "quorum" || copies === "read" ? 0 : members.majority);
+    throw tooFew(`${needed} nodes are needed (${this.originOf(needed)}), but fewer respond`, this.reasonsOf(silent));
   }
 
   /** Announces the rows of this node, and gives the others a moment to store them. Returns how many nodes have. */
@@ -86,7 +86,7 @@ export class Settling {
     const count = await delegation.settle(copies === "read" ? 2 * PATIENCE_MS : WAIT_MAX_MS);
     if (count === 0) {
       const silent = exchange.all.filter((link) => !link.hasAnsweredLately);
-      throw tooFew(`no voter could store the change on most voters (${this.setting})`, this.reasonsOf(silent));
+      throw tooFew(`no voter could store the change on most voters (CASK_NAMES_QUORUM)`, this.reasonsOf(silent));
     }
     void settled.add(versionVector);
     return count + Number(members.isLearner);
@@ -116,7 +116,7 @@ export class Settling {
     if (!(await (copies === "read" ? until(isEnough, PATIENCE_MS, lenientClock()) : until(isEnough, WAIT_MAX_MS)))) {
       const others = this.reasonsOf(exchange.all.filter((link) => !confirmed.has(link)));
       throw tooFew(
-        `${confirmed.size + 1} nodes stored the change, ${this.needed} are needed (${this.setting})`,
+        `${confirmed.size + 1} nodes stored the change, ${this.needed} are needed (${this.originOf(this.needed)})`,
         others,
       );
     }
@@ -167,8 +167,12 @@ export class Settling {
     return { confirmed, until, waitForStragglers, lenientClock };
   }
 
-  private get setting(): string {
-    return this.options.members.needsMajority ? "CASK_NAMES_QUORUM" : "CASK_WRITE_QUORUM";
+  /** Tells an operator why so many nodes are needed. */
+  private originOf(needed: number): string {
+    const { writeQuorum, quorum, majority } = this.options.members;
+    if (needed === writeQuorum) return "CASK_WRITE_QUORUM";
+    if (needed === majority) return needed === quorum ? "CASK_NAMES_QUORUM" : "a majority";
+    return 'the former quorum, until all nodes have answered or "cask remove" has removed those that are gone';
   }
 
   private get needed(): number {

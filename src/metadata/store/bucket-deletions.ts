@@ -17,6 +17,9 @@
  * and ends the mark. From then on, they can be lifted like any others.
  *
  * Grants don't return. The name may belong to a new bucket by now, whose objects they would publish.
+ *
+ * Such a *successor* gets only the restrictions that its owner can lift. Versioning and object lock can't be switched
+ * off, so they stay with the deleted bucket, and the lock of a late object does not bind the successor's owner.
  */
 
 import { hash } from "node:crypto";
@@ -46,6 +49,23 @@ export const MARKS = collection("outlived-deletions/", { follows: text, isTakenO
 
 /** Written with each change of a bucket's settings. The key is the bucket, and `follows` is as for an object. */
 export const SETTINGS_CHANGES = collection("settings-changes/", { follows: text });
+
+/**
+ * Says that the name was used again after the deletion `follows`, by a request that knew every acknowledged write and
+ * found no mark. So whatever outlives that deletion had not been acknowledged by then. The key is the bucket.
+ */
+export const SUCCESSORS = collection("successor-buckets/", { follows: text });
+
+/** Returns the last deletion that has a successor, or "". A corrupt record counts as none, which keeps all locks. */
+export function succeededIn(record: Reading<{ follows: string }>): string {
+  return record.state === "present" ? record.value.follows : "";
+}
+
+/** Whether a version was meant for an earlier bucket of its name, and has turned up in a successor. */
+export function isStray(db: SqliteFile, { bucket, details }: Pick<NewVersion, "bucket" | "details">): boolean {
+  const { follows } = detailsOf(details);
+  return follows !== undefined && follows < succeededIn(readRecord(db, SUCCESSORS, bucket));
+}
 
 export function markKeyOf(bucket: string, lastDeletionId: string): string {
   return `${bucket}/${lastDeletionId}`;
@@ -87,7 +107,10 @@ export function outlivedDeletions<T extends Deletion>(
  */
 export function outlivedProtections(db: SqliteFile, bucket: string): object[] {
   const readMark = (id: string) => readRecord(db, MARKS, markKeyOf(bucket, id));
-  return outlivedDeletions(deletionsOf(db, bucket), readMark).map(({ protections = {} }) => protections);
+  const outlived = outlivedDeletions(deletionsOf(db, bucket), readMark);
+  if (outlived.length === 0) return [];
+  const succeeded = succeededIn(readRecord(db, SUCCESSORS, bucket));
+  return outlived.filter(({ id }) => id > succeeded).map(({ protections = {} }) => protections);
 }
 
 /**

@@ -28,7 +28,7 @@ export async function admitRead(
   } catch (refusal) {
     if (!context.access.may(exchange, { ...asked, unlessDenied: true })) throw refusal;
     const ofCurrent = { req: request.http, caller: exchange, ...asked, action };
-    const object = await publicObject(context, ofCurrent, refusal, "s3").catch((error: unknown) => {
+    const object = await publicObject(context, ofCurrent, refusal).catch((error: unknown) => {
       throw versionId !== undefined && hasCode(error, "NOT_FOUND") ? refusal : error;
     });
     if (versionId === undefined || versionId === versionIdOf(object)) return object;

@@ -95,7 +95,7 @@ export const createBucket: Answer = async (exchange) => {
 };
 
 export const headBucket: Answer = async (exchange) => {
-  await mustExist(exchange);
+  if (!(await exchange.context.objects.bucketRequests.existsNow(exchange.request.bucket))) throw noSuchBucket();
   sendEmpty(exchange, 200);
 };
 

@@ -74,7 +74,7 @@ export async function findVersion(
   const { bucket, name } = place;
   const ofPast = () => ({ action: exchange.action, bucket, scope: name, ...NEVER_PUBLIC });
   if (id === undefined || (id === "null" && !(await hasVersioning(exchange, bucket)))) {
-    return objects.find(bucket, name, "s3").catch(async (error: unknown) => {
+    return objects.find(bucket, name).catch(async (error: unknown) => {
       if (!hasCode(error, "NOT_FOUND")) throw error;
       await mustExist(exchange, bucket);
       const showsMarker =

@@ -73,11 +73,16 @@ export interface ClusterState {
 }
 
 export interface Impact {
+  /** Of objects. */
   readonly uploads: boolean;
+  /** They need no metadata, so they outlast those of objects. */
+  readonly uploadsByHash: boolean;
   readonly lists: boolean;
   readonly conditionalWrites: boolean;
-  /** No object is known to be unreadable. Without `lists`, downloads may be stale. */
+  /** No object is known to be unreadable. */
   readonly downloads: boolean;
+  /** Objects are served even without `lists`, and may then be stale. */
+  readonly servesStale: boolean;
   /** What happens to blobs if the missing nodes never return. `lost`: some key ranges have no replica elsewhere. */
   readonly blobs: "safe" | "unknown" | "lost";
   /** Whether acknowledged blobs or metadata may exist only on the missing nodes. */
@@ -93,7 +98,7 @@ export function awaitsAudit({ audit }: NodeState): boolean {
 /** Answers "what still works without these nodes?". Nodes that are down are missing in any case. */
 export function impactOf(cluster: ClusterState, without: readonly string[] = []): Impact {
   const left = cluster.nodes.filter(({ uuid, isUp }) => isUp && !without.includes(uuid));
-  const { writes, lists, decides, staleReads, isSafe } = metadataOn(left, cluster, without.length > 0);
+  const { writes, lists, decides, servesStale, isSafe } = metadataOn(left, cluster, without.length > 0);
   const blobs = blobsOn(left, cluster);
   const writers = left.filter(({ acceptsBlobs }) => acceptsBlobs);
   // Nodes that are down count here, so that an outage does not lower the number of zones that an upload needs.
@@ -104,9 +109,11 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   const mayLoseData = blobs !== "safe" || !isSafe;
   return {
     uploads,
+    uploadsByHash: writers.length >= cluster.writeQuorum,
     lists,
     conditionalWrites,
-    downloads: (lists || staleReads) && blobs !== "lost",
+    downloads: (lists || servesStale) && blobs !== "lost",
+    servesStale,
     blobs,
     mayLoseData,
     isHarmless: conditionalWrites && !mayLoseData && !cluster.areVotersChanging,
@@ -143,14 +150,14 @@ function metadataOn(left: readonly NodeState[], cluster: ClusterState, isForecas
     rule,
   );
 
-  // A write normally reads first. With a quorum below a majority, the operator has chosen to go on without that.
-  const isQuorumLow = !rule.isStrict && allowsDisjointQuorums(rule);
-  const writes = copies >= quorum && (lists || isQuorumLow);
+  // A write normally reads first. With stale reads and a low quorum, the operator has chosen to go on without that.
+  const mayGoByClock = staleReads === "always" && !rule.isStrict && allowsDisjointQuorums(rule);
+  const writes = copies >= quorum && (lists || mayGoByClock);
   return {
     writes,
     lists,
     decides: confirmingVoterCount >= majorityOf(voters.length),
-    staleReads: staleReads === "always" ? left.length > 0 : isQuorumLow && writes,
+    servesStale: staleReads === "always" && left.length > 0,
     isSafe: allRespond || includesEveryChange(votersWithCopy),
   };
 }

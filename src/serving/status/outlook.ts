@@ -19,14 +19,16 @@ export function outlookOf(cluster: ClusterState): string[] {
 }
 
 /** Continues a sentence such as "Without this machine, ". */
-export function describe({ uploads, lists, conditionalWrites, blobs, mayLoseData, isHarmless }: Impact): string {
-  if (isHarmless) return "clients are still served";
+export function describe(impact: Impact): string {
+  const { uploads, uploadsByHash, lists, conditionalWrites, blobs, mayLoseData } = impact;
+  if (impact.isHarmless) return "clients are still served";
   const works = { "some downloads": blobs !== "lost", uploads, lists, "conditional writes": conditionalWrites };
   const failing = Object.entries(works).flatMap(([what, isWorking]) => (isWorking ? [] : what));
   const doubt = blobs === "safe" ? "requests may fail, because the voters are changing" : "some downloads may fail";
   return [
     failing.length > 0 ? `these get 503: ${failing.join(", ")}` : doubt,
-    ...(lists ? [] : ["Downloads are stale or refused"]),
+    ...(lists ? [] : [impact.servesStale ? "Downloads may be stale" : "Objects can't be downloaded"]),
+    ...(uploadsByHash && !uploads ? ["Uploads by hash still succeed"] : []),
     ...(mayLoseData ? [`Data ${blobs === "lost" ? "is" : "may be"} lost if the missing nodes never return`] : []),
   ].join(". ");
 }

@@ -16,10 +16,10 @@ export function* unreadyConditions(context: StatusContext, port: Port): Generato
   yield* outOfServiceConditions(context);
   if (declaredBuckets.areAwaited) yield { code: "buckets_pending", reason: "has not created the declared buckets yet" };
   if (writes.inConflict) yield { code: "uuid_conflict", reason: "another node with this UUID is alive" };
-  if (isCutOff(context) && !servesStaleReads(context, port)) {
+  if (isCutOff(context) && !servesAlone(context, port)) {
     yield { code: "cut_off", reason: "is cut off from most of the cluster" };
   }
-  if (replicator.isStuckInDoubt && !servesStaleReads(context, port)) {
+  if (replicator.isStuckInDoubt && !servesAlone(context, port)) {
     yield { code: "cut_off", reason: "has lost changes of its own, and can't fetch them from the node that has them" };
   }
   if (put.outcomes.areFailing) {
@@ -42,17 +42,16 @@ export function* outOfServiceConditions({ cluster, join, writes, replicator }: S
  * Whether the voters that this node can't reach are enough to serve without it. Those that have shut down serve nobody.
  */
 function isCutOff({ cluster, replicator }: StatusContext): boolean {
-  if (!replicator.needsMajority) return false;
-  const { voters } = replicator.voting();
+  const { voters, leastQuorum } = replicator.voting();
   const unreachable = voters.filter((uuid) => cluster.member(uuid)?.state === "dead");
-  return 2 * unreachable.length > voters.length;
+  return 2 * unreachable.length > voters.length && unreachable.length >= leastQuorum;
 }
 
 /**
  * A node that is cut off may be the last one alive, so a port that still serves downloads must stay in the load
- * balancer.
+ * balancer. The main port still has the blobs by hash and the build cache.
  */
-function servesStaleReads({ replicator }: StatusContext, port: Port): boolean {
+function servesAlone({ replicator }: StatusContext, port: Port): boolean {
   return port === "s3" ? replicator.staleReads === "always" : replicator.staleReads !== "never";
 }
 

@@ -229,7 +229,7 @@ test.each([
     notReadyBecause(
       stub({
         cluster: { joined: true },
-        replicator: { provides: () => true },
+        replicator: { provides: () => true, voting: () => ({ voters: [] }) },
         declaredBuckets: {},
         join: { hasTried: true },
         writes: {},

@@ -6,7 +6,6 @@ import { type NodeProcess, ProcessCluster, until } from "../../support/processes
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const SETTINGS = { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" };
-const STRICT = { CASK_STALE_READS: "never" };
 
 const folders = new TemporaryFolders();
 let cluster: ProcessCluster;
@@ -16,7 +15,7 @@ afterAll(() => folders.removeAll());
 const namesOf = async (node: NodeProcess) => (await node.status()).names;
 
 test("each name is linearizable while nodes are frozen and killed", async () => {
-  cluster = await ProcessCluster.start(3, { ...SETTINGS, ...STRICT });
+  cluster = await ProcessCluster.start(3, SETTINGS);
   const clients = new NameClients(cluster.nodes, "strict");
   await clients.during(8, async () => {
     await clients.untilAnswered(300);
@@ -38,8 +37,8 @@ test("each name is linearizable while nodes are frozen and killed", async () => 
   expect(clients.contradictions()).toEqual([]);
 }, 240_000);
 
-test("a node that is alone marks its answers as stale, and says so to operators", async () => {
-  cluster = await ProcessCluster.start(3, SETTINGS);
+test("with CASK_STALE_READS=always, a node that is alone marks its answers as stale, and says so to operators", async () => {
+  cluster = await ProcessCluster.start(3, { ...SETTINGS, CASK_STALE_READS: "always" });
   const [last, ...others] = cluster.nodes as [NodeProcess, ...NodeProcess[]];
   const get = (path: string) => fetch(last.url + path);
   await fetch(`${last.url}/files/docs/a`, { method: "PUT", body: "a", headers: { "cache-control": "max-age=60" } });

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { copyFile, readdir, readFile, truncate, writeFile } from "node:fs/promises";
+import { copyFile, readdir, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { hexOf, type Key } from "../../../src/core/key.ts";
 import { whilePaused } from "../../support/processes/paused-workers.ts";
@@ -128,5 +128,20 @@ describe("of two files with the same SHA-1", () => {
       expect((await fetchFile(node, stored.key)).bytes.equals(first)).toBe(true);
       expect(await post(node, first)).toMatchObject({ status: 200, success: true });
     }
+  });
+
+  test.each([
+    ["the node that receives it", 2],
+    ["another node", 0],
+  ])("the rejected one is not served by %s, although that lacked the first", async (_which, through) => {
+    const suffix = Buffer.from(`lacking ${through}`);
+    const first = Buffer.concat([await read("good.pdf"), suffix]);
+    const second = Buffer.concat([await read("bad.pdf"), suffix]);
+    await whilePaused("repair", cluster.nodes, async () => {
+      const { key } = await post(cluster.node(0), first);
+      await rm(await pathOf(cluster.node(2), key));
+      expect(await post(cluster.node(through), second)).toMatchObject({ status: 409 });
+      for (const node of cluster.nodes) expect((await fetchFile(node, key)).bytes.equals(first)).toBe(true);
+    });
   });
 });

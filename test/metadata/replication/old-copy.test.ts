@@ -50,3 +50,40 @@ test("an old copy that its peers reach, but that can't fetch from them, trusts n
   expect(node(1).replicator.hasPulledIamWithin(60_000)).toBe(true);
   expect(node(1).replicator.isStuckInDoubt).toBe(false);
 });
+
+/** Node 1 runs on an old copy. Node 2 has shown it that, and has failed before it answered. Node 3 lacks the same write. */
+async function inDoubt(quorum: number) {
+  const stage = await Stage.open({ nodes: 3, quorum, staleReads: "auto" });
+  const { world, host, node, put, wait, links, heal } = stage;
+  await put(1, "a", "first");
+  const copy = node(1).table.serialize();
+  if (quorum === 2) world.stop(host(3));
+  await put(1, "a", "second");
+  for (const id of quorum === 2 ? [1] : [1, 3]) world.stop(host(id));
+  host(1).disk = copy;
+  links((from, _to, method) => (from === host(1).uuid && method === "fetch" ? "lost" : undefined));
+  world.start(host(1));
+  await wait(2_000);
+  world.stop(host(2));
+  heal();
+  return stage;
+}
+
+test("an old copy keeps its doubt across a restart, until the peer that has raised it answers", async () => {
+  const { world, host, node, get, wait, restart } = await inDoubt(3);
+  await restart(1);
+  await wait(3_000);
+  expect((await get(1, "a")).answer).toBe("DONT_KNOW");
+  world.start(host(2));
+  world.start(host(3));
+  await wait(10_000);
+  expect((await get(1, "a")).answer).toBe("second");
+  expect(node(1).table.recall("doubt")).toEqual({});
+});
+
+test("an old copy in doubt makes up no quorum with a peer that lacks the same write", async () => {
+  const { world, host, get, wait } = await inDoubt(2);
+  world.start(host(3));
+  await wait(3_000);
+  expect([(await get(1, "a")).answer, (await get(3, "a")).answer]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
+});

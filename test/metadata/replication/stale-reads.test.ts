@@ -29,21 +29,21 @@ async function open(nodes: number, quorum: number, staleReads: StaleReads = "aut
   return { ...stage, find, stop };
 }
 
-test.each<[StaleReads, string, string]>([
-  ["auto", "DONT_KNOW", "stale"],
-  ["always", "stale", "stale"],
-  ["never", "DONT_KNOW", "DONT_KNOW"],
-])("with %s, a node that is cut off answers %s to S3 and %s to the other APIs", async (mode, s3, other) => {
+test.each<[StaleReads, string]>([
+  ["auto", "DONT_KNOW"],
+  ["always", "stale"],
+  ["never", "DONT_KNOW"],
+])("with %s, a node that is cut off answers %s to all APIs", async (mode, answer) => {
   const { only, wait, find, list, put, node } = await open(3, 2, mode);
   only("12");
   await wait(2_500);
-  expect([await find(3, "s3"), await find(3, "other")]).toEqual([s3, other]);
+  expect([await find(3, "other"), await find(3, "cockatiel")]).toEqual([answer, answer]);
   // Never that a name is absent, nor a list, nor a change.
   expect(await find(3, "other", "b")).toBe("DONT_KNOW");
   expect((await list(3, "a")).answer).toBe("DONT_KNOW");
   expect((await put(3, "a", "v2")).answer).toBe("TOO_FEW_COPIES");
   expect(node(3).objects.findUnguarded(BUCKET, "a")?.details.etag).toBe("v1");
-  const count = [s3, other].filter((answer) => answer === "stale").length;
+  const count = answer === "stale" ? 2 : 0;
   expect(node(3).objects.status()).toMatchObject({ cut_off: true, stale_reads: count, serves_stale: count > 0 });
 });
 
@@ -74,8 +74,8 @@ test("a node that knows that it is cut off does not wait again, and is current o
   expect(await get(3, "a")).toMatchObject({ answer: "v1", isStale: false });
 });
 
-test("with a low quorum, plain changes go on without a majority, and the later one wins", async () => {
-  const { only, heal, wait, put, putIf, get, find } = await open(3, 1);
+test("with a low quorum and CASK_STALE_READS=always, plain changes go on without a majority, and the later one wins", async () => {
+  const { only, heal, wait, put, putIf, get, find } = await open(3, 1, "always");
   only("23");
   await wait(2_500);
   const answers = [
@@ -85,16 +85,42 @@ test("with a low quorum, plain changes go on without a majority, and the later o
     await putIf(1, "c", ["absent", "v4"]),
   ];
   expect(answers.map(({ answer }) => answer)).toEqual(["done", "done", "done", "TOO_FEW_COPIES"]);
-  expect(await find(1, "s3")).toBe("stale");
+  expect(await find(1, "other")).toBe("stale");
   heal();
   await wait(4_000);
   expect((await get(1, "a")).answer).toBe("v3");
 });
 
-test("with a low quorum and CASK_STALE_READS=never, a node without all others accepts no change", async () => {
-  const { stop, put } = await open(3, 1, "never");
+test.each<[StaleReads, string]>([
+  ["auto", "stale"],
+  ["never", "DONT_KNOW"],
+])(
+  "with a quorum of 1 and %s, a node without all others changes nothing, and answers %s only to Cockatiel",
+  async (mode, cockatiel) => {
+    const { stop, put, find } = await open(3, 1, mode);
+    await stop(3);
+    expect((await put(1, "a", "v2")).answer).toBe("DONT_KNOW");
+    expect(await find(1, "other")).toBe("DONT_KNOW");
+    expect(await find(1, "cockatiel")).toBe(cockatiel);
+  },
+);
+
+test("a lower quorum acknowledges no write that a member, which still runs with the former one, would miss", async () => {
+  const { only, restart, wait, put, get } = await open(3, 3);
+  only("12");
+  for (const id of [1, 2]) await restart(id, 2);
+  await wait(4_000);
+  expect((await put(1, "a", "v2")).answer).toBe("TOO_FEW_COPIES");
+  expect((await get(3, "a")).answer).toBe("v1");
+});
+
+test("a lower quorum restores uploads once the dead member is removed", async () => {
+  const { world, host, stop, restart, wait, put } = await open(3, 3);
   await stop(3);
-  expect((await put(1, "a", "v2")).answer).toBe("DONT_KNOW");
+  for (const id of [1, 2]) await restart(id, 2);
+  world.remove(host(3));
+  await wait(8_000);
+  expect((await put(1, "a", "v2")).answer).toBe("done");
 });
 
 test.each([2, 3])(
@@ -104,14 +130,14 @@ test.each([2, 3])(
     await put(1, "b", "v2");
     for (const id of [1, 3].slice(0, nodes - 1)) world.stop(host(id));
     await restart(2);
-    expect(await find(2, "s3", "b")).toBe("current");
-    expect(await find(2, "s3", "c")).toBe("NOT_FOUND");
+    expect(await find(2, "other", "b")).toBe("current");
+    expect(await find(2, "other", "c")).toBe("NOT_FOUND");
     expect((await list(2, "a")).answer).toBe("v1");
   },
 );
 
-test("a lower quorum restores uploads and conditional writes beside a dead member", async () => {
-  const { stop, restart, wait, put, putIf, get } = await open(3, 3);
+test("with stale reads, a lower quorum restores uploads and conditional writes beside a dead member", async () => {
+  const { stop, restart, wait, put, putIf, get } = await open(3, 3, "always");
   await stop(3);
   expect((await put(1, "a", "v2")).answer).toBe("TOO_FEW_COPIES");
   for (const id of [1, 2]) await restart(id, 2);
@@ -121,9 +147,9 @@ test("a lower quorum restores uploads and conditional writes beside a dead membe
 });
 
 test.each([2, 3])(
-  "with a quorum of %i, a node that is added beside a dead one stores and serves files",
+  "with stale reads and a quorum of %i, a node that is added beside a dead one stores and serves files",
   async (quorum) => {
-    const { stop, join, wait, put, putIf, get } = await open(3, quorum);
+    const { stop, join, wait, put, putIf, get } = await open(3, quorum, "always");
     await stop(3);
     join();
     await wait(3_000);

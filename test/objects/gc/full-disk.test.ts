@@ -185,7 +185,11 @@ test("the update of a record may spend the ballast, so that an access key can be
 
 test("a single node that is stuck stays ready, because no other could serve its downloads", () => {
   const cluster = { joined: true, members: () => [] };
-  const others = { replicator: { provides: () => true }, declaredBuckets: {}, put: { outcomes: {} } };
+  const others = {
+    replicator: { provides: () => true, voting: () => ({ voters: [] }) },
+    declaredBuckets: {},
+    put: { outcomes: {} },
+  };
   expect(notReadyBecause(stub({ cluster, writes: { isMetadataStuck: true }, ...others }), "s3")).toBeNull();
 });
 

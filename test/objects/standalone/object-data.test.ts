@@ -104,7 +104,8 @@ describe("on one node", () => {
 });
 
 test("while the only holder is down, a node that may lack metadata bans no hash and gives no list", async () => {
-  nodes = await DiskNodes.start(await folders.make(), 2, { CASK_REPLICATION: "1" });
+  const lowQuorum = { CASK_REPLICATION: "1", CASK_NAMES_QUORUM: "write-quorum", CASK_STALE_READS: "always" };
+  nodes = await DiskNodes.start(await folders.make(), 2, lowQuorum);
   const keys: string[] = [];
   for (let i = 0; i < 10; i++) keys.push((await nodes.cask.store(`blob ${i}`)).key);
   expect(await listOf(nodes.cask.blobs())).toEqual(keys.sort().map((key) => ({ key, size: 6 })));

@@ -7,7 +7,12 @@ test.each([
   ["abc", 2, false, /^If any one zone fails now, clients are still served.$/],
   ["abc", 3, false, /503: uploads, conditional writes.$/],
   ["abC", 2, false, /503: uploads, lists, conditional writes/],
-  ["aabbcc", 2, false, /503: lists, conditional writes. Downloads are stale.*\nSet CASK_NAMES_QUORUM/],
+  [
+    "aabbcc",
+    2,
+    false,
+    /503: uploads, lists, conditional writes. Objects can't be downloaded. Uploads by hash still succeed.*\nSet CASK_NAMES_QUORUM/,
+  ],
   ["aabbcc", 2, true, /^If any one zone fails now, clients are still served.$/],
   ["aaaabc", 2, true, /^If a fails now, these get 503: uploads, lists.*\nIf b or c fails now, clients are/],
   ["aaab", 2, true, /If b fails now, these get 503: uploads, conditional/],

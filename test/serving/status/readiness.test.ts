@@ -1,18 +1,21 @@
+import { majorityOf } from "../../../src/metadata/quorums.ts";
 import type { StatusContext } from "../../../src/serving/context.ts";
 import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
 const CUT_OFF = "is cut off from most of the cluster";
 
-function voterAmong(others: string[], { needsMajority = true, staleReads = "auto" }): StatusContext {
+function voterAmong(
+  others: string[],
+  { leastQuorum = majorityOf(others.length + 1), staleReads = "auto" },
+): StatusContext {
   const members = new Map(others.map((state, i) => [`node${i}`, { state }]));
   return stub({
     cluster: { joined: true, member: (uuid: string) => members.get(uuid) },
     replicator: {
-      needsMajority,
       staleReads,
       provides: () => true,
-      voting: () => ({ voters: ["self", ...members.keys()] }),
+      voting: () => ({ voters: ["self", ...members.keys()], leastQuorum }),
     },
     writes: {},
     put: { outcomes: {} },
@@ -21,17 +24,17 @@ function voterAmong(others: string[], { needsMajority = true, staleReads = "auto
 }
 
 test.each([
-  { others: ["alive", "dead", "dead", "dead"], needsMajority: true, isReady: false },
-  { others: ["dead", "dead"], needsMajority: true, isReady: false },
-  { others: ["alive", "alive", "dead", "dead"], needsMajority: true, isReady: true },
-  { others: ["dead", "suspect"], needsMajority: true, isReady: true },
-  { others: ["dead", "left"], needsMajority: true, isReady: true },
-  { others: ["dead"], needsMajority: true, isReady: true },
-  { others: ["dead", "dead"], needsMajority: false, isReady: true },
+  { others: ["alive", "dead", "dead", "dead"], isReady: false },
+  { others: ["dead", "dead"], isReady: false },
+  { others: ["alive", "alive", "dead", "dead"], isReady: true },
+  { others: ["dead", "suspect"], isReady: true },
+  { others: ["dead", "left"], isReady: true },
+  { others: ["dead"], isReady: true },
+  { others: ["dead", "dead"], leastQuorum: 3, isReady: true },
 ])(
   "a voter is unready only if the voters that it can't reach may serve without it: %j",
-  ({ others, needsMajority, isReady }) => {
-    expect(notReadyBecause(voterAmong(others, { needsMajority }), "s3")).toBe(isReady ? null : CUT_OFF);
+  ({ others, leastQuorum, isReady }) => {
+    expect(notReadyBecause(voterAmong(others, { leastQuorum }), "s3")).toBe(isReady ? null : CUT_OFF);
   },
 );
 

@@ -24,7 +24,12 @@ export const IDLE = {
   localPeer: { deletionOf: () => null },
   sqliteFile: { onDamaged: () => undefined },
   segments: { hasRoomFor: async () => true },
-  put: { onStored: () => undefined, onUnderReplicated: () => undefined, onUnchecked: () => undefined },
+  put: {
+    onStored: () => undefined,
+    onUnderReplicated: () => undefined,
+    onUnchecked: () => undefined,
+    withdrawTwin: async () => undefined,
+  },
   heartbeat: { onClusterId: () => undefined },
   incoming: { assertSameCluster: async () => undefined },
   feedQuery: { authorize: () => undefined },

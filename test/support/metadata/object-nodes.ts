@@ -54,11 +54,13 @@ function slowDisk(metastore: MetadataStore) {
 
 /**
  * Nodes with the real object layer and replicated metadata. They share two replicas of all data, `drives`, which a
- * network partition does not affect. No worker runs. With `isNew`, their metadata is not complete yet.
+ * network partition does not affect. No worker runs. With `isNew`, their metadata is not complete yet. A low
+ * quorum comes with CASK_STALE_READS=always, because only then do both sides of a partition accept writes.
  */
 export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false } = {}) {
   const network = isNew ? await LinkedNodes.create([...names], quorum) : await LinkedNodes.open([...names], quorum);
   const { clock, parts } = network;
+  const staleReads = 2 * quorum <= names.length ? "always" : "auto";
   const drives = [new FakePeer("first"), new FakePeer("second")] as const;
   const dataView = viewOf({ peers: drives });
   const forBlobs = { ...parts, view: () => dataView, cache: new BlobCache(0) };
@@ -82,10 +84,9 @@ export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false 
         metastore,
         cluster: { view: () => network.viewOf(self), hasForgotten: () => false },
         heartbeat: { assertSameCluster: async () => undefined },
-        blobs: { put, get, cache: forBlobs.cache },
-        localPeer: { remove: async (key: string) => drives[0].blobs.delete(key) },
-        backend: { mayBeHere: () => true, nextMaybeHere: (from: string) => from },
-        settings: { CASK_FILES_KEEP: KEEP_MS, CASK_STALE_READS: "auto" },
+        blobs: { put, get, removeReplica: async (key: string) => drives[0].blobs.delete(key) },
+        backend: { nextMaybeHere: (from: string) => from },
+        settings: { CASK_FILES_KEEP: KEEP_MS, CASK_STALE_READS: staleReads },
         identity: {},
         wiring: network.wirings[self],
       }),

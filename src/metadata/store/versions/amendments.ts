@@ -1,6 +1,7 @@
 /** Conditional writes to an existing version: permanent deletion, retention and legal hold. */
 
 import type { VersionChange } from "../../../peer/replication-protocol.ts";
+import { isStray } from "../bucket-deletions.ts";
 import { isIntact } from "../checksum.ts";
 import { decodeDetails, decodeHistory, newVersionOf } from "../codec.ts";
 import { withAttributes, withEnding } from "../details-updates.ts";
@@ -23,8 +24,8 @@ export function amended(
   const row = liveRowOf(db, id);
   if (!row) return change.kind === "destroy" ? "repeated" : { refusal: "the version was deleted" };
   if (!isIntact(row)) return { refusal: "the entry of the version is damaged, so its lock is unknown" };
-  const former = decodeDetails(row.details);
-  const refusal = refusalByLock(former, change, certainMs) ?? refusalByPosition(db, row, change);
+  const lockInForce = isStray(db, row) ? {} : decodeDetails(row.details);
+  const refusal = refusalByLock(lockInForce, change, certainMs) ?? refusalByPosition(db, row, change);
   if (refusal !== null) return { refusal };
   if (change.kind === "destroy") {
     const ending = { ...endingNow(db, row.bucket), deletedBy: by, wasNoncurrent: isNoncurrent(db, row) };

@@ -68,7 +68,7 @@ export function openFront(node: NamesNode, { random }: World) {
       end: (body = "") => Object.assign(answer, { body }),
     } as unknown as ServerResponse;
     const bucket = url.split("/")[2] as string;
-    await access.prepare(bucket, method === "HEAD");
+    await access.prepare(bucket);
     try {
       logins.admit(req);
       access.checkRoute(req, routeAt(url.split("?")[0] as string));

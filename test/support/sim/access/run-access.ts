@@ -179,5 +179,5 @@ async function attempt(front: Front, { token, headers = {} }: Credential, method
   const action = method === "HEAD" ? "s3:GetObject" : "s3:DeleteObject";
   front.access.admit({ headers }, { ...found, conditionValues: {} }, { action, bucket, scope });
   if (method === "DELETE") return void (await front.objects.remove(bucket, scope));
-  return (await front.objects.find(bucket, scope, "s3")).details.metadata["content"];
+  return (await front.objects.find(bucket, scope)).details.metadata["content"];
 }

@@ -21,7 +21,7 @@ export class Judge {
   /** A name shows its latest file, or the node says that it doesn't know. */
   async present(host: Host, name: Name): Promise<void> {
     const { machines } = this;
-    const found = await machines.ask(host, ({ objects }) => objects.find(name.bucket, name.name, "s3"));
+    const found = await machines.ask(host, ({ objects }) => objects.find(name.bucket, name.name));
     if (found instanceof CaskError && found.code !== "NOT_FOUND") return this.mayFail(`a read of ${name}`, found);
     const shown = found instanceof CaskError ? null : etagOf(found);
     const value = name.valueAt(machines.nowMs);

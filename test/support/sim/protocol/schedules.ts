@@ -53,12 +53,10 @@ export interface Locks {
 /** Twelve seconds of requests and faults. Then all faults end, and every node must answer again. */
 export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcome> {
   const [nodes, quorum] = CONFIGS[seed % CONFIGS.length] as (typeof CONFIGS)[number];
-  // With a quorum of more than half and the same members, the default is as strict for clients of S3.
-  const isDefault = seed % 4 === 0 && 2 * quorum > nodes;
   const removeEveryMs = [300, 1_500, 5_000][seed % 3] as number;
   // Half of the schedules retire series all the time, also those that go on.
   const spareSeriesCount = Math.floor(seed / 12) % 2 === 0 ? -nodes + 1 : undefined;
-  const staleReads = isDefault ? "auto" : "never";
+  const staleReads = seed % 2 === 0 ? "auto" : "never";
   const world = new World({
     seed,
     nodes,
@@ -69,7 +67,7 @@ export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcom
     hasBacklogs: hasBacklogs(seed),
     hasSlowNodes: hasSlowNodes(seed),
   });
-  const schedule = new Kind(world, isDefault ? FAULTS : [...FAULTS, ...CHANGES]);
+  const schedule = new Kind(world, [...FAULTS, ...CHANGES]);
   return outcomeOf(world, schedule);
 }
 

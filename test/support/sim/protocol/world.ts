@@ -282,7 +282,7 @@ export class World {
     const note = (answer: Shown, isAnswered: boolean) => {
       Object.assign(sent, { answer, ms: this.time.nowMs - begunMs });
       this.say(`${text} -> ${answer}`);
-      if (!isAnswered || (sent.isStale && this.allowsStale)) return;
+      if (!isAnswered || (sent.isStale && this.options.staleReads === "always")) return;
       const ended = { text: `${text} -> ${answer} until ${this.time.nowMs.toFixed(0)}`, end: ++this.moment };
       if (at < 0) history.push({ kind: "read", value: answer, outcome: "done", begin, ...ended });
       else if (answer === null) history[at] = { ...change, expected: "absent", outcome: "done", ...ended };
@@ -300,13 +300,6 @@ export class World {
       ),
     );
     return sent;
-  }
-
-  /** See docs/consistency.md. */
-  private get allowsStale(): boolean {
-    const hasLowQuorum =
-      !this.options.needsMajority && this.hosts.some(({ quorum }) => 2 * quorum <= this.hosts.length);
-    return this.options.staleReads === "always" || (this.options.staleReads === "auto" && hasLowQuorum);
   }
 
   /** Returns what is wrong with the answers, or null. */
@@ -335,7 +328,7 @@ async function serve({ objects }: NamesNode, { name, value, expected, isList }: 
   }
   const found = isList
     ? (await objects.list(BUCKET, { limit: 100 })).files.find((file) => file.name === name)
-    : await objects.find(BUCKET, name, "s3");
+    : await objects.find(BUCKET, name);
   sent.isStale = found?.isStale === true;
   return found ? etagOf(found) : null;
 }
