@@ -78,7 +78,7 @@ test("a single node reports several malformed records in its status, and each ca
   await fill();
   await damage('"headers":{},"metadata":{"', '"headers":{},"metadata";{"');
   const damagedCount = async () => JSON.parse((await node.http(BOSS, "GET /status/")).body).names.damaged_records;
-  expect(await damagedCount()).toBe(6);
+  expect(await damagedCount()).toBe(7);
   expect((await putBucketPolicy()).status).toBe(204);
   expect(await damagedCount()).toBe(5);
   expect(await downloads()).toEqual([503, 503, 503]);

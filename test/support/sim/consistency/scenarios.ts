@@ -42,7 +42,11 @@ export async function runScenario(name: ScenarioName, seed: number): Promise<Sim
   const { nodes } = scenario;
   const copies = Math.min(3, nodes);
   const settings = { ...settingsOf(seed), replication: copies, maxReplication: copies, writeQuorum: (nodes >> 1) + 1 };
-  const cluster = new SimCluster({ seed, nodes, settings: { ...settings, staleReads: "never" } });
+  const cluster = new SimCluster({
+    seed,
+    nodes,
+    settings: { ...settings, staleReads: seed % 2 === 0 ? "auto" : "never" },
+  });
   const random = cluster.stream("scenario");
   const clients = new RecordingClients(cluster, cluster.stream("recording clients"));
   const faults = new NameFaults(cluster, random, { losses: true, failingLists: true, wrongClocks: true }, () => true);

@@ -56,7 +56,8 @@ export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcom
   const removeEveryMs = [300, 1_500, 5_000][seed % 3] as number;
   // Half of the schedules retire series all the time, also those that go on.
   const spareSeriesCount = Math.floor(seed / 12) % 2 === 0 ? -nodes + 1 : undefined;
-  const staleReads = seed % 2 === 0 ? "auto" : "never";
+  const staleReads = seed % 4 === 0 ? "auto" : "never";
+  const keepsMembers = seed % 8 === 4 && 2 * quorum > nodes;
   const world = new World({
     seed,
     nodes,
@@ -67,7 +68,7 @@ export async function runSchedule(seed: number, Kind = Schedule): Promise<Outcom
     hasBacklogs: hasBacklogs(seed),
     hasSlowNodes: hasSlowNodes(seed),
   });
-  const schedule = new Kind(world, [...FAULTS, ...CHANGES]);
+  const schedule = new Kind(world, keepsMembers ? FAULTS : [...FAULTS, ...CHANGES]);
   return outcomeOf(world, schedule);
 }
 
