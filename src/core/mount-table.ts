@@ -1,6 +1,10 @@
 import { readFileSync } from "node:fs";
+import path from "node:path";
 
 export interface MountEntry {
+  readonly mountPoint: string;
+  /** The device, dataset or share. */
+  readonly source: string;
   /** The file system, such as `ext4` or `fuse.sshfs`. */
   readonly type: string;
   /**
@@ -13,27 +17,38 @@ export interface MountEntry {
 /** Returns the mount that holds a path without symbolic links. Undefined on systems other than Linux. */
 export function mountEntryOf(realPath: string, table = readMountTable()): MountEntry | undefined {
   let found: MountEntry | undefined;
-  let foundAt = "";
   for (const line of table.split("\n")) {
     const [ofMount = "", ofFileSystem = ""] = line.split(" - ");
     const [_id, _parent, _device, root = "", escaped] = ofMount.split(" ");
     if (escaped === undefined) continue;
-    const mountPoint = escaped.replaceAll(/\\([0-7]{3})/g, (_all, octal) =>
-      String.fromCharCode(Number.parseInt(octal, 8)),
-    );
+    const mountPoint = unescaped(escaped);
     const holdsPath = mountPoint === "/" || `${realPath}/`.startsWith(`${mountPoint}/`);
     // Of two mounts at one place, the later one covers the other.
-    if (!holdsPath || mountPoint.length < foundAt.length) continue;
-    const [type = "", _source, options = ""] = ofFileSystem.split(" ");
+    if (!holdsPath || mountPoint.length < (found?.mountPoint.length ?? 0)) continue;
+    const [type = "", source = "", options = ""] = ofFileSystem.split(" ");
     const subvolume = /(?:^|,)subvol=([^,]*)/.exec(options)?.[1] ?? "";
-    found = { type, bindDepth: Math.max(0, depthOf(root) - depthOf(subvolume)) };
-    foundAt = mountPoint;
+    found = { mountPoint, source, type, bindDepth: Math.max(0, depthOf(root) - depthOf(subvolume)) };
   }
   return found;
 }
 
-function depthOf(path: string): number {
-  return path.split("/").filter(Boolean).length;
+/** Returns where /etc/fstab mounts drives and shares. Bind mounts and file systems in memory are no drives. */
+export function mountPointsOfFstab(fstab: string): string[] {
+  return fstab.split("\n").flatMap((line) => {
+    const [source = "", escaped = "", type, options = ""] = line.trim().split(/\s+/);
+    const isEntry = !source.startsWith("#") && escaped.startsWith("/");
+    const isDrive = type !== "tmpfs" && !/(^|,)r?bind(,|$)/.test(options);
+    return isEntry && isDrive ? path.resolve(unescaped(escaped)) : [];
+  });
+}
+
+/** Both tables write a space in a path as `\040`. */
+function unescaped(field: string): string {
+  return field.replaceAll(/\\([0-7]{3})/g, (_all, octal) => String.fromCharCode(Number.parseInt(octal, 8)));
+}
+
+function depthOf(folder: string): number {
+  return folder.split("/").filter(Boolean).length;
 }
 
 function readMountTable(): string {

@@ -1,4 +1,4 @@
-/** Recognises network file systems. cask runs on them if it can, but SQLite does not support them. */
+/** Recognises network file systems. They can hold blobs, but SQLite does not support them. */
 
 import { realpathSync } from "node:fs";
 import path from "node:path";
@@ -12,7 +12,12 @@ const NAMES: Readonly<Record<string, string>> = {
   ceph: "CephFS",
   "ceph-fuse": "CephFS",
   glusterfs: "GlusterFS",
+  lustre: "Lustre",
+  beegfs: "BeeGFS",
   sshfs: "SSHFS",
+  s3fs: "s3fs",
+  gcsfuse: "Cloud Storage FUSE",
+  rclone: "an rclone mount",
 };
 
 export const SHARE_REMEDY =

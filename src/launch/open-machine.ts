@@ -3,6 +3,7 @@ import path from "node:path";
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { nameOf } from "../cluster/join.ts";
 import type { Config, Environment } from "../config/config.ts";
+import { assertMounted } from "../config/expected-mounts.ts";
 import { flagArgs } from "../config/minio/command-line.ts";
 import { OWN_FOLDER, PRIVATE_FOLDER } from "../config/minio/folder.ts";
 import { isSet, type LocalCommand, readLine, readStart, serverSettings } from "../config/minio/translation.ts";
@@ -245,6 +246,9 @@ async function inspectMachine(start: LocalCommand, nodes: readonly Environment[]
     return resolveSettings(given).config;
   };
   const only = folders.length === 1 ? configAt(folders[0]) : null;
+  // A setting may put the blobs of a single drive into a folder that the inspection of the drive does not cover.
+  if (only?.CASK_BACKEND === "disk" && only.CASK_DISK_BACKEND_ROOT !== path.join(folders[0], OWN_FOLDER))
+    await assertMounted(only.CASK_DISK_BACKEND_ROOT);
   const locations = folders.map(
     (folder, i): DriveLocation => ({
       folder,

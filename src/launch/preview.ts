@@ -2,6 +2,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Environment } from "../config/config.ts";
 import { readLine } from "../config/minio/translation.ts";
+import { assertSafeFolders } from "../config/node-folders.ts";
 import { type ResolvedSettings, resolveSettings } from "../config/resolve.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
@@ -25,7 +26,11 @@ export function impliedCommand(env: Environment): string {
  */
 export async function previewStart(command: string, env: Environment): Promise<ResolvedSettings> {
   const [way, ...args] = wordsOf(command);
-  if (way === "node" && args.length === 0) return resolveSettings({ env, warnings: [] });
+  if (way === "node" && args.length === 0) {
+    const resolved = resolveSettings({ env, warnings: [] });
+    await assertSafeFolders(resolved.config);
+    return resolved;
+  }
   if (way === "server") return previewServer(args.length > 0 ? args : wordsOf(env["MINIO_OPTS"] ?? ""), env);
   if (way !== "start" || args.some((arg) => arg.startsWith("-"))) {
     throw new CaskError("BAD_REQUEST", `--as ${command}: expected node, 'start FOLDER…' or 'server ARGUMENTS'`);

@@ -4,6 +4,7 @@ import path from "node:path";
 import { type Environment, loadConfig } from "../config/config.ts";
 import { loadEnvFile } from "../config/env-file.ts";
 import { budgetOf, memorySettingFor } from "../config/memory-setting.ts";
+import { assertSafeFolders } from "../config/node-folders.ts";
 import { resolveSettings, withDefaults } from "../config/resolve.ts";
 import { START_DEFAULTS } from "../config/start-defaults.ts";
 import { CaskError } from "../core/errors.ts";
@@ -58,7 +59,7 @@ export async function planLocalNodes(
     neighborsOf: (siblings) => [...(env["CASK_NEIGHBORS"]?.split(",") ?? []), ...siblings],
   });
   // No node starts unless all can.
-  for (const node of planned) resolveSettings({ env: node, warnings: [] });
+  for (const node of planned) await assertSafeFolders(resolveSettings({ env: node, warnings: [] }).config);
   return planned;
 }
 

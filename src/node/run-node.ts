@@ -1,6 +1,8 @@
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
+import { rememberMount } from "../config/expected-mounts.ts";
 import { logBudget } from "../config/memory-setting.ts";
+import { assertSafeFolders, foldersOf } from "../config/node-folders.ts";
 import { resolveSettings } from "../config/resolve.ts";
 import { hasSettingFiles, readSettingFiles } from "../config/setting-files.ts";
 import { establishTrust, serversIn } from "../config/trust.ts";
@@ -27,9 +29,12 @@ export interface RunOptions extends Pick<Machine, "drive" | "address"> {
 
 const fromEnvironment = (): GivenSettings => ({ env: environment(), warnings: [] });
 
-function loadOrExit(read: () => GivenSettings) {
+async function loadOrExit(read: () => GivenSettings) {
   try {
-    return resolveSettings(read());
+    const resolved = resolveSettings(read());
+    setDiskThreads(resolved.config);
+    if (!resolved.isServer) await assertSafeFolders(resolved.config);
+    return resolved;
   } catch (error) {
     if (!(error instanceof CaskError)) throw error;
     console.error(error.message);
@@ -45,14 +50,14 @@ async function main({
   onListening,
   onStart,
 }: RunOptions): Promise<void> {
-  const { env, config, warnings } = loadOrExit(read);
-  setDiskThreads(config);
+  const { env, config, warnings } = await loadOrExit(read);
   establishTrust(config.CASK_SSL_CA, serversIn(readSettingFiles(env).env));
   fitProcess(config);
   const logRing = new LogRing();
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
   for (const warning of [...warnings, ...shareWarnings(config.CASK_STATE_DIR)]) log.warn({}, warning);
   if (!address) logBudget(config, log); // with several drives, the supervisor logs the budget of the whole machine
+  for (const folder of foldersOf(config)) await rememberMount(folder);
   const stopper = new AbortController();
   const stopAndExit = async (code: number) => {
     if (stopper.signal.aborted) return;

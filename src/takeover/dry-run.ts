@@ -4,8 +4,8 @@ import { type Environment, loadConfig } from "../config/config.ts";
 import { OWN_FOLDER } from "../config/minio/folder.ts";
 import { MINIO_FOLDER } from "../config/minio/takeover-state.ts";
 import { isSet, readStart, serverSettings } from "../config/minio/translation.ts";
+import { refuseNewMetadataOnShare } from "../config/node-folders.ts";
 import { CaskError } from "../core/errors.ts";
-import { shareWarnings } from "../core/network-share.ts";
 import { checkWritable } from "./data-folder.ts";
 import { intactVersions, objectsOf } from "./objects.ts";
 import { Problems } from "./problems.ts";
@@ -22,7 +22,7 @@ export async function dryRun(args: readonly string[], env: Environment, print: (
     isSet(env, "CASK_CLUSTER_SECRET") ? env : { ...env, CASK_CLUSTER_SECRET: "not chosen yet" },
   );
   const { config } = loadConfig(given.env, given.origins);
-  for (const warning of shareWarnings(config.CASK_STATE_DIR)) print(`Warning: ${warning}`);
+  refuseNewMetadataOnShare(config.CASK_STATE_DIR);
   const isAlone = !second && config.CASK_NEIGHBORS.length === 0;
   const { signal } = new AbortController();
   const { volume, former } = await inspectVolume({

@@ -1,4 +1,4 @@
-import { mountEntryOf } from "../../src/core/mount-table.ts";
+import { mountEntryOf, mountPointsOfFstab } from "../../src/core/mount-table.ts";
 import { networkShareOf } from "../../src/core/network-share.ts";
 
 const TABLE = String.raw`21 1 0:30 / / rw,relatime - overlay overlay rw
@@ -11,12 +11,12 @@ const TABLE = String.raw`21 1 0:30 / / rw,relatime - overlay overlay rw
 `;
 
 test.each([
-  ["/drive", { type: "overlay", bindDepth: 0 }],
-  ["/drive1/cask", { type: "ext4", bindDepth: 0 }],
-  ["/drive10", { type: "ext4", bindDepth: 2 }],
-  ["/pool", { type: "btrfs", bindDepth: 0 }],
-  ["/my files/a", { type: "btrfs", bindDepth: 1 }],
-  ["/nas/cask", { type: "nfs4", bindDepth: 0 }],
+  ["/drive", { mountPoint: "/", source: "overlay", type: "overlay", bindDepth: 0 }],
+  ["/drive1/cask", { mountPoint: "/drive1", source: "/dev/sdb1", type: "ext4", bindDepth: 0 }],
+  ["/drive10", { mountPoint: "/drive10", source: "/dev/sda1", type: "ext4", bindDepth: 2 }],
+  ["/pool", { mountPoint: "/pool", source: "/dev/sdc", type: "btrfs", bindDepth: 0 }],
+  ["/my files/a", { mountPoint: "/my files", source: "/dev/sdc", type: "btrfs", bindDepth: 1 }],
+  ["/nas/cask", { mountPoint: "/nas", source: "nas:/export", type: "nfs4", bindDepth: 0 }],
 ])("%s lies in the mount %j", (path, entry) => {
   expect(mountEntryOf(path, TABLE)).toEqual(entry);
 });
@@ -28,4 +28,17 @@ test.each([
   ["fuse.mergerfs", null],
 ])("a folder that would be created on %s is on the share %s", (type, name) => {
   expect(networkShareOf("/not/created/yet", `21 1 0:30 / / rw - ${type} source rw`)).toBe(name);
+});
+
+test("the drives of /etc/fstab are its entries without comments, swap, bind mounts and file systems in memory", () => {
+  const fstab = String.raw`# /dev/sdz /old ext4 defaults
+  #/dev/sdy /older ext4 defaults
+UUID=1 /mnt/data/	ext4 nofail 0 2
+nas:/export /my\040files nfs noauto
+
+/dev/sda2 none swap sw
+tmpfs /tmp tmpfs defaults
+/srv/a /srv/b none ro,bind
+`;
+  expect(mountPointsOfFstab(fstab)).toEqual(["/mnt/data", "/my files"]);
 });

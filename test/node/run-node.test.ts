@@ -11,6 +11,7 @@ const mockErrors = { CaskError, messageOf };
 jest.mock("../../src/node/node.ts", () => ({ createNode: mockCreateNode }));
 jest.mock("../../src/config/config.ts", () => mockConfig);
 jest.mock("../../src/core/threads/read-thread.ts", () => ({ readInThread: mockReadInThread }));
+jest.mock("../../src/config/node-folders.ts", () => ({ assertSafeFolders: () => undefined, foldersOf: () => [] }));
 jest.mock("../../src/core/log.ts", () => ({ createLogger: () => mockLog, LogRing: Object }));
 
 const CONFIG = { CASK_MAX_PROCS: 7, CASK_STATE_DIR: "/state" };

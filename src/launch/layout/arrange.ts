@@ -1,7 +1,8 @@
 /** Decides which node each drive of a machine gets, from what the drives and the cluster know. It does no I/O. */
 import path from "node:path";
 import type { KnownMember } from "../../cluster/membership.ts";
-import { type Drive, REBUILD_MARKER } from "./drive.ts";
+import { REBUILD_MARKER } from "../../config/expected-mounts.ts";
+import type { Drive } from "./drive.ts";
 import type { Layout, Slot } from "./record.ts";
 
 export interface LayoutInput {

@@ -2,8 +2,10 @@ import { access, constants, readdir } from "node:fs/promises";
 import path from "node:path";
 import { markerName } from "../../cluster/duplicate-marker.ts";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
+import { assertMounted, REBUILD_MARKER } from "../../config/expected-mounts.ts";
 import { dataFolderIn, OWN_FOLDER, refuseMinioObjects } from "../../config/minio/folder.ts";
 import { activityOf, MINIO_FOLDER, readTakeover, TAKEOVER_FILE } from "../../config/minio/takeover-state.ts";
+import { refuseNewMetadataOnShare } from "../../config/node-folders.ts";
 import { TransientRefusal } from "../../config/transient-refusal.ts";
 import { CaskError, hasCode, messageOf, systemCode } from "../../core/errors.ts";
 import { fieldsOf } from "../../peer/protocol.ts";
@@ -12,9 +14,6 @@ import { type Mount, mountOf } from "./mount.ts";
 import { type LayoutRecord, readRecord } from "./record.ts";
 import { readSecrets, type SecretFiles } from "./secrets.ts";
 import { assertStateIsThere } from "./state-location.ts";
-
-/** With this file, an operator says that an empty folder is meant to replace a drive. */
-export const REBUILD_MARKER = "cask-rebuild";
 
 export interface DriveLocation {
   /** The folder that the command line names. */
@@ -59,6 +58,9 @@ export async function inspectDrive({ folder, stateFolder, url }: DriveLocation):
     // A setting may put the state folder outside `folder`, which can then be empty although the node has data.
     const isStateElsewhere = stateFolder !== path.join(folder, OWN_FOLDER);
     const driveEntries = await namesIn(folder);
+    // A bare mount point is refused even if it has data, which would be that of a start without the drive.
+    await assertMounted(folder);
+    if (isStateElsewhere) await assertMounted(stateFolder);
     mayHaveData = isStateElsewhere || driveEntries.includes(OWN_FOLDER);
     const stateEntries = mayHaveData ? await namesIn(stateFolder) : [];
     // Any of these files shows that a node has used the drive. In the default state folder, node.json proves nothing:
@@ -81,6 +83,7 @@ export async function inspectDrive({ folder, stateFolder, url }: DriveLocation):
 
     // The drive looks empty. Refuse it if it holds the data of a plain node or of MinIO, or is not writable.
     mayHaveData = false;
+    refuseNewMetadataOnShare(stateFolder);
     if (!isStateElsewhere) dataFolderIn(folder); // called only because it throws for another node's data folder
     if (!takeover && !driveEntries.includes(MINIO_FOLDER)) refuseMinioObjects(folder);
     const folderToWrite = driveEntries.includes(OWN_FOLDER) && !isStateElsewhere ? stateFolder : mount.existing;

@@ -1,10 +1,11 @@
 import { existsSync } from "node:fs";
-import { appendFile, mkdir, rm } from "node:fs/promises";
+import { appendFile, mkdir } from "node:fs/promises";
 import path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { hasMoved } from "../../cluster/former-addresses.ts";
 import { type KnownCluster, KnownMembers } from "../../cluster/known-members.ts";
 import { knownMember } from "../../cluster/membership.ts";
+import { useUpMarker } from "../../config/expected-mounts.ts";
 import { OWN_FOLDER, PRIVATE_FOLDER } from "../../config/minio/folder.ts";
 import { cannotStartYet } from "../../config/transient-refusal.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
@@ -15,7 +16,7 @@ import type { Services } from "../../core/services.ts";
 import { parseNodeInfo } from "../../peer/protocol.ts";
 import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
 import { type Arrangement, arrange, type DriveVerdict, type LayoutInput, ownDrives } from "./arrange.ts";
-import { cannotUse, type Drive, type DriveLocation, inspectDrive, REBUILD_MARKER } from "./drive.ts";
+import { cannotUse, type Drive, type DriveLocation, inspectDrive } from "./drive.ts";
 import { type Layout, type LayoutRecord, writeRecord } from "./record.ts";
 import { saveLocation } from "./state-location.ts";
 
@@ -233,7 +234,7 @@ export class MachineLayout {
         log.warn({}, `could not record in ${folder} that its data is in ${stateFolder}: ${messageOf(error)}`);
       });
     }
-    if (drive.isConfirmed) await rm(path.join(folder, REBUILD_MARKER), { force: true });
+    if (drive.isConfirmed) await useUpMarker(folder);
   }
 
   /**

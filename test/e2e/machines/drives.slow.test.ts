@@ -148,6 +148,23 @@ nightly(reason ? test.skip : test)(
   },
 );
 
+(whyNoMounts ? test.skip : test)("a single server does not start below the mount point of its drive", async () => {
+  const only = fleet.add(1);
+  const folder = `${only.mountPoint(1)}/data`;
+  execFileSync("mount", ["-t", "tmpfs", "-o", "size=200m", "none", folder]);
+  try {
+    only.start(alone(only));
+    await soon("an upload succeeds", () => upload(only));
+  } finally {
+    await only.stop();
+    spawnSync("umount", [folder]);
+  }
+  only.start(alone(only));
+  await soon("the start is refused", async () => !only.isRunning);
+  expect(only.log()).toContain("is not mounted");
+  expect(readdirSync(folder)).toEqual([]);
+});
+
 (reason ? test.skip : test)("a stored access key survives growth into a cluster, and a new root password", async () => {
   const first = fleet.add(1);
   const app = { name: "app", secret: "the-secret-of-app" };
