@@ -48,9 +48,13 @@ export class Identity {
     this.state = state;
   }
 
-  /** Returns only the UUID, for volumes that belong to one. A new UUID is saved first. */
-  static async uuidOf(options: IdentityOptions): Promise<string> {
+  /**
+   * Returns only the UUID, for volumes that belong to one. A new UUID is saved first, and a generated one only if
+   * `assertNew` resolves.
+   */
+  static async uuidOf(options: IdentityOptions, assertNew?: () => Promise<void>): Promise<string> {
     const { file, kept, uuid } = await read(options);
+    if (!kept && options.configuredUuid === undefined) await assertNew?.();
     if (!kept)
       await file.write({ uuid, store: null, incomplete: false, drainingSinceMs: null } satisfies IdentityState);
     return uuid;

@@ -131,7 +131,8 @@ export async function withParts<T>(
   // In a cluster, the pause of a late module would look like a slow node.
   if (config.CASK_GOSSIP_PORT !== "off") await loadClusterModules();
   const opened = await openBackend(config, {
-    uuid: () => Identity.uuidOf({ stateFolder: config.CASK_STATE_DIR, configuredUuid: config.CASK_UUID, random }),
+    uuid: (assertNew) =>
+      Identity.uuidOf({ stateFolder: config.CASK_STATE_DIR, configuredUuid: config.CASK_UUID, random }, assertNew),
     clock,
     random,
     compactionRate: rates.newLimit("CASK_REPAIR_RATE"),

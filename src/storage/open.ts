@@ -15,6 +15,7 @@ export interface BackendSettings {
   readonly CASK_SEGMENT_THRESHOLD: number;
   readonly CASK_KEEP_FREE: number;
   readonly CASK_STATE_DIR: string;
+  readonly CASK_NEIGHBORS: readonly unknown[];
   readonly CASK_S3_PREFIX: string;
   readonly CASK_S3_FORCE_PATH_STYLE: boolean;
   readonly CASK_S3_BUCKET: string | undefined;
@@ -25,7 +26,8 @@ export interface BackendSettings {
 }
 
 export interface OpenBackendOptions {
-  readonly uuid: () => Promise<string>;
+  /** Returns the node's UUID. Before it generates one, it awaits `assertNew`. */
+  readonly uuid: (assertNew: () => Promise<void>) => Promise<string>;
   readonly clock: Clock;
   readonly random: Random;
   readonly compactionRate: RateLimit;
@@ -69,12 +71,23 @@ export async function openBackend(config: BackendSettings, options: OpenBackendO
     }
     case "s3": {
       const { S3Backend } = await import("./s3/s3.ts"); // on demand, because the S3 library is large
-      const uuid = await options.uuid();
+      const uuid = await options.uuid(() => assertNewInBucket(config, options));
       const place = s3PlaceOf(config, uuid);
       const backend = await S3Backend.open({ ...options, stateDir: config.CASK_STATE_DIR, place, uuid });
       return { backend, s3Figures: () => backend.figures(), segments: null };
     }
   }
+}
+
+async function assertNewInBucket(config: BackendSettings, options: OpenBackendOptions): Promise<void> {
+  if (config.CASK_S3_PREFIX) return; // the lease of that prefix names its owner
+  const { assertNoFormerNode } = await import("./s3/former-nodes.ts");
+  await assertNoFormerNode({
+    ...options,
+    place: s3PlaceOf(config, ""),
+    stateDir: config.CASK_STATE_DIR,
+    hasNeighbors: config.CASK_NEIGHBORS.length > 0,
+  });
 }
 
 function s3PlaceOf(config: BackendSettings, uuid: string): S3Location {

@@ -357,7 +357,7 @@ async function removeUnfinishedUploads(
 }
 
 /** The first request shows whether the settings are correct. */
-async function reach(objects: S3Objects, layout: S3Layout, { bucket }: S3Connection): Promise<void> {
+export async function reach(objects: S3Objects, layout: S3Layout, { bucket }: S3Connection): Promise<void> {
   try {
     await objects.list(layout.all, undefined, 1);
   } catch (error) {
