@@ -11,7 +11,7 @@ import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
 import { inBuffers, inOneBuffer } from "../../replica/upload-buffers.ts";
-import { contentLength, type ReadTiming, readBytes, readChunks, receivedChunks } from "./read-body.ts";
+import { contentLength, type ReadOptions, readBytes, readChunks, receivedChunks } from "./read-body.ts";
 import { fileOfSimpleForm } from "./simple-form.ts";
 
 const busboy = late<typeof import("@fastify/busboy")>("@fastify/busboy");
@@ -27,21 +27,21 @@ const FIELDS_MAX_BYTES = 2 ** 20;
 export type UploadOfUnknownKey = UploadBody & Pick<Upload, "sizeBytes" | "complete">;
 
 /** The file named `file`, which must be the only one. Small forms are parsed as a whole, which is much faster. */
-export async function formUpload(req: IncomingMessage, timing: ReadTiming): Promise<UploadOfUnknownKey> {
+export async function formUpload(req: IncomingMessage, options: ReadOptions): Promise<UploadOfUnknownKey> {
   const length = contentLength(req) ?? Number.POSITIVE_INFINITY;
   const whole = { sizeBytes: undefined, complete: async () => undefined };
   if (length <= CACHED_UPLOAD_MAX_BYTES + FORM_HEAD_MAX_BYTES) {
-    return { ...whole, whole: () => smallFile(req, length, timing) };
+    return { ...whole, whole: () => smallFile(req, length, options) };
   }
   async function* streamed(): AsyncGenerator<Uint8Array> {
-    const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, timing));
+    const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, options));
     yield* chunks;
     await complete();
   }
   if (length <= UPLOAD_BUFFER_BYTES + FORM_HEAD_MAX_BYTES) {
-    return { ...whole, chunks: inOneBuffer((writer) => wholeFile(req, length, timing, writer), streamed) };
+    return { ...whole, chunks: inOneBuffer((writer) => wholeFile(req, length, options, writer), streamed) };
   }
-  const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, timing));
+  const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, options));
   return { sizeBytes: undefined, chunks: inBuffers(chunks), complete };
 }
 
@@ -57,7 +57,7 @@ export interface Form {
 }
 
 /** Returns when the file begins. Later fields are ignored, as in S3. */
-export async function readForm(req: IncomingMessage, timing: ReadTiming): Promise<Form> {
+export async function readForm(req: IncomingMessage, options: ReadOptions): Promise<Form> {
   const fields = new Map<string, string>();
   const note = (given: string, value: string) => {
     const name = given.toLowerCase();
@@ -67,7 +67,7 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
   // The signature is among the fields, so anybody can send this much. The parser reports a long field only at its end.
   let allowedBytes = FIELDS_MAX_BYTES;
   async function* limited() {
-    for await (const chunk of receivedChunks(req, timing)) {
+    for await (const chunk of receivedChunks(req, options)) {
       if (allowedBytes < 0)
         throw new CaskError("BAD_REQUEST", `the fields before the file have more than ${FIELDS_MAX_BYTES} bytes`);
       allowedBytes -= chunk.length;
@@ -80,8 +80,8 @@ export async function readForm(req: IncomingMessage, timing: ReadTiming): Promis
   return { fields, upload, ...file };
 }
 
-async function smallFile(req: IncomingMessage, length: number, timing: ReadTiming): Promise<Buffer> {
-  const body = await readBytes(req, length, timing);
+async function smallFile(req: IncomingMessage, length: number, options: ReadOptions): Promise<Buffer> {
+  const body = await readBytes(req, length, options);
   return fileOfSimpleForm(body, req.headers["content-type"]) ?? Buffer.concat(await fileIn([body], req.headers));
 }
 
@@ -89,10 +89,10 @@ async function smallFile(req: IncomingMessage, length: number, timing: ReadTimin
 async function wholeFile(
   req: IncomingMessage,
   length: number,
-  timing: ReadTiming,
+  options: ReadOptions,
   into: BufferWriter,
 ): Promise<Buffer> {
-  const body = await readChunks(req, length, timing);
+  const body = await readChunks(req, length, options);
   const chunks = await fileIn(body, req.headers);
   const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
   const writer = sizeBytes <= into.capacity ? into : BufferWriter.allocate(sizeBytes);

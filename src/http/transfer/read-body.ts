@@ -8,6 +8,7 @@ import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import { MemoryLimit } from "../../core/memory/memory-limit.ts";
 import { decodeDocument } from "../../core/text.ts";
+import { expectedMd5, md5Mismatch, md5Of } from "./content-md5.ts";
 
 export interface ReadTiming {
   /** A client that sends nothing for this time is disconnected. */
@@ -15,13 +16,21 @@ export interface ReadTiming {
   readonly clock: Clock;
 }
 
+export interface ReadOptions extends ReadTiming {
+  /** Sees each chunk of the body as it arrives. */
+  readonly onChunk?: (chunk: Buffer) => void;
+}
+
 export function stalled(): CaskError {
   return new CaskError("STALLED", "no data arrived for too long, so the request was canceled and nothing was stored");
 }
 
-/** Reads a small text body. Rejects as `readBytes` and `decodeDocument` do. */
-export async function readBody(req: IncomingMessage, timing: ReadTiming): Promise<string> {
-  return decodeDocument(await readBytes(req, SMALL_BODY_MAX_BYTES, timing));
+/** Reads a small text body. Rejects as `readBytes` and `decodeDocument` do, and if Content-MD5 differs. */
+export async function readBody(req: IncomingMessage, options: ReadOptions): Promise<string> {
+  const md5 = expectedMd5(req.headers);
+  const bytes = await readBytes(req, SMALL_BODY_MAX_BYTES, options);
+  if (md5 !== undefined && md5Of(bytes) !== md5) throw md5Mismatch();
+  return decodeDocument(bytes);
 }
 
 /** Returns the declared body size, or undefined if the body has chunked encoding. */
@@ -31,8 +40,8 @@ export function contentLength(req: IncomingMessage): number | undefined {
 }
 
 /** Reads the whole body. Rejects with TOO_LARGE, STALLED, or BAD_REQUEST. */
-export async function readBytes(req: IncomingMessage, maxBytes: number, timing: ReadTiming): Promise<Buffer> {
-  return joined(await readChunks(req, maxBytes, timing));
+export async function readBytes(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer> {
+  return joined(await readChunks(req, maxBytes, options));
 }
 
 /** Like `readBytes`, but fills and seals a buffer of at least `maxBytes`. Frees the memory of the chunks. */
@@ -40,9 +49,9 @@ export async function readInto(
   writer: BufferWriter,
   req: IncomingMessage,
   maxBytes: number,
-  timing: ReadTiming,
+  options: ReadOptions,
 ): Promise<Buffer> {
-  await receive(req, maxBytes, timing, (chunk) => {
+  await receive(req, maxBytes, options, (chunk) => {
     writer.append(chunk);
     freeAlone(chunk);
   });
@@ -50,9 +59,9 @@ export async function readInto(
 }
 
 /** Like `readBytes`, but returns the chunks as they arrived. */
-export async function readChunks(req: IncomingMessage, maxBytes: number, timing: ReadTiming): Promise<Buffer[]> {
+export async function readChunks(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer[]> {
   const chunks: Buffer[] = [];
-  await receive(req, maxBytes, timing, (chunk) => void chunks.push(chunk));
+  await receive(req, maxBytes, options, (chunk) => void chunks.push(chunk));
   return chunks;
 }
 
@@ -63,7 +72,7 @@ let received: MemoryLimit | undefined;
 function receive(
   req: IncomingMessage,
   maxBytes: number,
-  { readTimeoutMs, clock }: ReadTiming,
+  { readTimeoutMs, clock, onChunk }: ReadOptions,
   take: (chunk: Buffer) => void,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -83,6 +92,7 @@ function receive(
     const onData = (part: Buffer) => {
       receivedBytes += part.length;
       if (receivedBytes > maxBytes) return end(new CaskError("TOO_LARGE", `more than ${maxBytes} bytes`));
+      onChunk?.(part);
       take(part);
       cancel();
       cancel = clock.timer(readTimeoutMs, onStall);
@@ -110,12 +120,13 @@ function joined(parts: readonly Buffer[]): Buffer {
  */
 export async function* receivedChunks(
   req: IncomingMessage,
-  { readTimeoutMs, clock }: ReadTiming,
+  { readTimeoutMs, clock, onChunk }: ReadOptions,
 ): AsyncGenerator<Uint8Array> {
   const queue: Buffer[] = [];
   let outcome: CaskError | "complete" | undefined;
   let wake: (() => void) | undefined;
   const onData = (chunk: Buffer) => {
+    onChunk?.(chunk);
     if (queue.push(chunk) > 1) req.pause();
     wake?.();
   };

@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { Upload } from "../../blobs/put.ts";
 import { CaskError } from "../../core/errors.ts";
@@ -9,6 +10,7 @@ import { HEADER } from "../../peer/protocol.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
 import { inBuffers, inOneBuffer, poolFor } from "../../replica/upload-buffers.ts";
 import { isSmall } from "../../replica/verify.ts";
+import { expectedMd5, md5Mismatch } from "./content-md5.ts";
 import { formUpload, type UploadOfUnknownKey } from "./form-upload.ts";
 import { contentLength, type ReadTiming, readBytes, readInto, receivedChunks } from "./read-body.ts";
 
@@ -23,7 +25,7 @@ export async function uploadOf(req: IncomingMessage, timing: ReadTiming, named?:
   const isMultipart = /^multipart\//i.test(type);
   // With a hash to compare, the client has said which bytes it means.
   if (!isMultipart && expected === undefined && /;\s*boundary\s*=/i.test(type)) throw formOfOtherType(type);
-  const body = isMultipart ? await formUpload(req, timing) : raw(req, timing);
+  const body = isMultipart ? await checkedForm(req, timing) : checkedRaw(req, timing);
   const isForm = expected === undefined && /^application\/x-www-form-urlencoded/i.test(type);
   return { ...(isForm ? unaltered(body) : body), expected };
 }
@@ -82,7 +84,39 @@ function assertWhole({ headers }: IncomingMessage): void {
 /** The raw body of a request, whatever its type. */
 export function rawUpload(req: IncomingMessage, timing: ReadTiming): Upload {
   assertWhole(req);
+  return { ...checkedRaw(req, timing), expected: undefined };
+}
+
+/** Like `rawUpload`, for a caller that computes the MD5 anyway, and compares it with Content-MD5 itself. */
+export function uncheckedUpload(req: IncomingMessage, timing: ReadTiming): Upload {
+  assertWhole(req);
   return { ...raw(req, timing), expected: undefined };
+}
+
+function checkedRaw(req: IncomingMessage, timing: ReadTiming): UploadOfUnknownKey {
+  const md5 = expectedMd5(req.headers);
+  const body = raw(req, timing);
+  return md5 === undefined ? body : checkedAfterReading(body, (digest) => digest === md5);
+}
+
+/** By the standard, Content-MD5 covers the whole form, but many clients hash only the file. Either one proves it. */
+async function checkedForm(req: IncomingMessage, timing: ReadTiming): Promise<UploadOfUnknownKey> {
+  const md5 = expectedMd5(req.headers);
+  if (md5 === undefined) return formUpload(req, timing);
+  const ofForm = createHash("md5");
+  const { readTimeoutMs, clock } = timing;
+  const file = await formUpload(req, { readTimeoutMs, clock, onChunk: (chunk) => ofForm.update(chunk) });
+  return checkedAfterReading(file, (ofFile) => ofFile === md5 || ofForm.copy().digest("hex") === md5);
+}
+
+/** Returns an upload whose `complete` rejects unless `isExpected` accepts the MD5 of its bytes. */
+function checkedAfterReading(body: UploadOfUnknownKey, isExpected: (md5: string) => boolean): UploadOfUnknownKey {
+  const hash = createHash("md5");
+  const complete = async (): Promise<undefined> => {
+    await body.complete();
+    if (!isExpected(hash.copy().digest("hex"))) throw md5Mismatch();
+  };
+  return { ...observed(body, (bytes) => hash.update(bytes)), sizeBytes: body.sizeBytes, complete };
 }
 
 function raw(req: IncomingMessage, timing: ReadTiming): UploadOfUnknownKey {

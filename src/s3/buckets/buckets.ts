@@ -4,12 +4,14 @@ import type { BucketSettings } from "../../buckets/settings.ts";
 import { Pacer } from "../../core/async/steps.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { decodeDocument } from "../../core/text.ts";
+import { md5Of } from "../../http/transfer/content-md5.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { checkOwnership } from "../../serving/rules/bucket-access.ts";
 import { aclIn } from "../attributes/acl.ts";
 import { tagsInXml } from "../attributes/tags.ts";
+import { md5In } from "../content/body.ts";
 import { checkChecksum } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { invalidArgument, S3Error } from "../errors.ts";
@@ -173,14 +175,13 @@ export async function bodyText(
   isOfObject = false,
 ): Promise<string> {
   const bytes = await readBytes(request.http, maxBytes, context);
-  const md5 = request.headers["content-md5"]?.toString();
   const sha256 = String(request.headers["x-amz-content-sha256"]);
   if (sha256.startsWith("STREAMING-")) {
     throw new S3Error(400, "InvalidRequest", "this request must not be encoded in chunks");
   }
-  if (md5 !== undefined && createHash("md5").update(bytes).digest("base64") !== md5) {
-    const isMd5 = /^[\w+/]{22}==$/.test(md5);
-    throw new S3Error(400, isMd5 ? "BadDigest" : "InvalidDigest", "the body does not match Content-MD5");
+  const md5 = md5In(request);
+  if (md5 !== undefined && md5Of(bytes) !== md5) {
+    throw new S3Error(400, "BadDigest", "the body does not match Content-MD5");
   }
   if (/^[0-9a-f]{64}$/.test(sha256) && createHash("sha256").update(bytes).digest("hex") !== sha256) {
     throw new S3Error(400, "XAmzContentSHA256Mismatch");

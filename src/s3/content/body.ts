@@ -1,7 +1,8 @@
 import type { Upload } from "../../blobs/put.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../../core/limits.ts";
+import { expectedMd5, INVALID_MD5 } from "../../http/transfer/content-md5.ts";
 import { contentLength, type ReadTiming, readBytes, receivedChunks } from "../../http/transfer/read-body.ts";
-import { rawUpload } from "../../http/transfer/upload.ts";
+import { uncheckedUpload } from "../../http/transfer/upload.ts";
 import { invalidArgument, notImplemented, S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";
 import { decodeChunked, decodeWhole } from "./aws-chunked.ts";
@@ -27,13 +28,13 @@ export interface BodyOptions extends ReadTiming {
 export function bodyOf(request: S3Request, options: BodyOptions): Upload {
   const { headers } = request;
   const contentHash = headers["x-amz-content-sha256"]?.toString() ?? "UNSIGNED-PAYLOAD";
-  const wantedMd5 = md5In(headers["content-md5"]?.toString());
+  const wantedMd5 = md5In(request);
   const announced = announcedChecksum(request, options.mode);
   const trailers = new Map<string, string>();
   const isChunked = STREAMING.test(contentHash);
   const raw =
     options.raw ??
-    (isChunked ? chunkedUpload(request, contentHash, trailers, options) : rawUpload(request.http, options));
+    (isChunked ? chunkedUpload(request, contentHash, trailers, options) : uncheckedUpload(request.http, options));
 
   const sha256 = hashIn(contentHash);
   const { body, digestOf } = hashedBody(
@@ -43,8 +44,7 @@ export function bodyOf(request: S3Request, options: BodyOptions): Upload {
   const complete = async () => {
     await raw.complete();
     const md5 = await digestOf("md5");
-    if (wantedMd5 !== undefined && Buffer.from(wantedMd5, "base64").toString("hex") !== md5)
-      throw badDigest("Content-MD5");
+    if (wantedMd5 !== undefined && wantedMd5 !== md5) throw badDigest("Content-MD5");
     if (sha256 && (await digestOf("sha256")) !== sha256) throw new S3Error(400, "XAmzContentSHA256Mismatch");
     if (!announced) return { etag: md5 };
     const header = CHECKSUM_PREFIX + announced.algorithm;
@@ -85,9 +85,9 @@ export function hashIn(contentHash: string): string | null {
   throw invalidArgument("x-amz-content-sha256 is not a hash, and names no known encoding");
 }
 
-function md5In(header: string | undefined): string | undefined {
-  if (header === undefined || isChecksum("md5", header)) return header;
-  throw new S3Error(400, "InvalidDigest", "Content-MD5 is not the base64 form of an MD5");
+/** See `expectedMd5`. Throws InvalidDigest. */
+export function md5In({ headers }: S3Request): string | undefined {
+  return expectedMd5(headers, () => new S3Error(400, "InvalidDigest", INVALID_MD5));
 }
 
 function trailerNames({ headers }: S3Request): string[] {
