@@ -43,6 +43,9 @@ export interface RollbackOptions {
   readonly yes?: boolean;
 }
 
+const STAYS_PUBLIC =
+  "it was made public since then, and stays so. Make it private with aws s3api put-object-acl --acl private";
+
 const VERBS = { deleted: "bring back", replaced: "replace", added: "delete", unknown: "too old" };
 
 /** Rolls objects back to a point in time. Only the steps that were planned before the confirmation prompt are run. */
@@ -56,12 +59,17 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   const { now } = await files.times(prefix);
   const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime(), terminal);
   const isFile = prefix !== "" && !prefix.endsWith("/");
-  const search = { prefix, until, isFile, onSearched: terminal.searchProgress("changes") };
+  const madePublic = new Set<string>();
+  const onMadePublic = (name: string) => {
+    if (!isFile || name === prefix) madePublic.add(name);
+  };
+  const search = { prefix, until, isFile, onMadePublic, onSearched: terminal.searchProgress("changes") };
   const { steps: items, unknown, spared, summary: plan } = await files.planRollback(at, search);
   for (const { name } of spared) leaveOut(terminal, `${bucket}/${name}`, "it has changed meanwhile");
   for (const { name } of unknown)
     leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known, or a clock was wrong");
-  if (items.length === 0 && unknown.length + spared.length > 0) return;
+  for (const name of madePublic) leaveOut(terminal, `the ACL of ${bucket}/${name}`, STAYS_PUBLIC);
+  if (items.length === 0 && unknown.length + spared.length + madePublic.size > 0) return;
   if (items.length === 0)
     return terminal.note(`nothing to do${place.endsWith("/") ? "" : `; a prefix ends with a slash`}`);
   if (options.dryRun) {

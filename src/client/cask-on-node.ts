@@ -2,6 +2,7 @@ import HashRing from "hashring";
 import { isKey } from "../core/key.ts";
 import { Ring } from "../placement/ring.ts";
 import { Cask } from "./cask.ts";
+import { undecodedFetch } from "./undecoded-fetch.ts";
 
 /** How long a list of members is used. */
 const MEMBERS_FOR_MS = 30_000;
@@ -28,6 +29,7 @@ interface Status {
  * - An object always has the same node, whose cache then has its bytes.
  */
 class CaskOnNode extends Cask {
+  protected override readonly undecodedFetch = undecodedFetch;
   private ring = new Ring([]);
   private urls: ReadonlyMap<string, string> = new Map();
   private learntMs = Number.NEGATIVE_INFINITY;

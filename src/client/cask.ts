@@ -1,7 +1,7 @@
 import { forEachOf } from "../core/async/concurrently.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
-import { NodeRequests, type NodesOptions } from "./node-requests.ts";
+import { type NodeRequest, NodeRequests, type NodesOptions } from "./node-requests.ts";
 import { type Content, sourceOf, type UploadOptions, upload, wasRead } from "./upload.ts";
 import { uploadInParts } from "./upload-in-parts.ts";
 import { verifiedDownload } from "./verified-download.ts";
@@ -125,6 +125,8 @@ export interface RollbackOptions extends ListOptions {
   readonly until?: Date | undefined;
   /** Called between the requests of a long search for changes, with the last object key that was checked. */
   readonly onSearched?: (name: string) => void;
+  /** Called, maybe twice, for each object whose ACL has become public since. A rollback does not make it private. */
+  readonly onMadePublic?: (name: string) => void;
 }
 
 /**
@@ -137,6 +139,7 @@ interface Page<Entry> {
   readonly files: Entry[];
   readonly next: string | null;
   readonly next_version?: string;
+  readonly made_public?: string[];
 }
 
 /** A rollback undoes several changes at once, because concurrent conditional writes share one consensus round. */
@@ -145,6 +148,8 @@ export const ROLLBACK_CONCURRENCY = 16;
 /** A client for a cask cluster. Methods reject with a CaskError, whose `code` docs/http.md explains. */
 export class Cask {
   readonly requests: NodeRequests;
+  /** Downloads an object without decoding its Content-Encoding. Browsers can't do that. */
+  protected readonly undecodedFetch: NodeRequest["fetch"];
 
   /** `options` may be just the base URL of a node, such as `http://127.0.0.1:8080`. */
   constructor(options: string | NodesOptions) {
@@ -153,7 +158,7 @@ export class Cask {
 
   /** Returns a handle for a bucket's objects. The first upload creates the bucket. */
   bucket(name: string): Bucket {
-    return new Bucket(this.requests, name, (path) => this.nodesOf(path));
+    return new Bucket(this.requests, name, (path) => this.nodesOf(path), this.undecodedFetch);
   }
 
   async buckets(): Promise<string[]> {
@@ -212,8 +217,15 @@ export class Bucket {
   readonly name: string;
   private readonly requests: NodeRequests;
   private readonly nodesOf: (path: string) => readonly string[];
+  private readonly undecodedFetch: NodeRequest["fetch"];
 
-  constructor(requests: NodeRequests, name: string, nodesOf: (path: string) => readonly string[] = () => []) {
+  constructor(
+    requests: NodeRequests,
+    name: string,
+    nodesOf: (path: string) => readonly string[] = () => [],
+    undecodedFetch?: NodeRequest["fetch"],
+  ) {
+    this.undecodedFetch = undecodedFetch;
     this.requests = requests;
     this.name = name;
     this.nodesOf = nodesOf;
@@ -269,6 +281,7 @@ export class Bucket {
       first: this.nodesOf(path),
       signal,
       range,
+      undecodedFetch: this.undecodedFetch,
     });
   }
 
@@ -405,13 +418,13 @@ export class Bucket {
 
   private async *pages<Entry>(
     kind: Record<string, string>,
-    { prefix = "", signal, onSearched }: Omit<RollbackOptions, "until">,
+    { prefix = "", signal, onSearched, onMadePublic }: Omit<RollbackOptions, "until">,
   ): AsyncGenerator<Entry> {
     for (let place: Record<string, string> | null = { after: "" }; place !== null; ) {
       const query = new URLSearchParams({ ...kind, prefix, ...place });
-      const { files, next, next_version }: Page<Entry> = await this.requests.json(`${this.path("")}?${query}`, {
-        signal,
-      });
+      const page: Page<Entry> = await this.requests.json(`${this.path("")}?${query}`, { signal });
+      const { files, next, next_version, made_public: madePublic = [] } = page;
+      for (const name of madePublic) onMadePublic?.(name);
       yield* files;
       if (next !== null) onSearched?.(next);
       place = next === null ? null : { after: next, ...(next_version && { after_version: next_version }) };
@@ -436,15 +449,18 @@ interface Download {
   readonly signal: AbortSignal | undefined;
   readonly range: DownloadRange | undefined;
   readonly sha1?: string;
+  readonly undecodedFetch?: NodeRequest["fetch"];
 }
 
 async function download(requests: NodeRequests, path: string, options: Download): Promise<Response | null> {
-  const { signal, range, first = [] } = options;
+  const { signal, range, first = [], undecodedFetch } = options;
   const { start = 0, end = "" } = range ?? {};
   if (start < 0) throw new CaskError("BAD_RANGE", "a range starts at 0 or later");
-  const request = { signal, first };
+  const request = { signal, first, ...(undecodedFetch && { fetch: undecodedFetch }) };
   const response = await requests.send(path, range ? { ...request, headers: rangeFrom(start, end) } : request);
   if (!response) return null;
+  // `fetch` decodes such content, so its length and hash differ.
+  if (!undecodedFetch && response.headers.has("content-encoding")) return response;
   const sha1 = range ? null : (options.sha1 ?? response.headers.get("x-content-sha1"));
   const etag = response.headers.get("etag");
   const continueAt = async (offset: number) => {

@@ -17,8 +17,7 @@ export interface DownloadOptions {
  */
 export function verifiedDownload(response: Response, options: DownloadOptions): Response {
   const { status, headers, body } = response;
-  // `fetch` decodes such content, so its length and hash differ.
-  if (!body || headers.has("content-encoding")) return response;
+  if (!body) return response;
   const closing = new AbortController();
   const chunks = chunksOf(response, options, closing.signal);
   return new Response(streamOf(chunks, closing), { status, headers });

@@ -12,7 +12,7 @@ const SECRET = "a secret for this test";
 const folders = new TemporaryFolders();
 let node: StartedNode;
 beforeAll(async () => {
-  node = await startNode({ CASK_MAX_UPLOAD_SIZE: "100000", CASK_CLUSTER_SECRET: SECRET });
+  node = await startNode({ CASK_MAX_UPLOAD_SIZE: "100000", CASK_CLUSTER_SECRET: SECRET, CASK_S3_API_PORT: "0" });
 });
 afterAll(() => Promise.all([node.stop(), folders.removeAll()]));
 afterEach(() => jest.restoreAllMocks());
@@ -82,6 +82,29 @@ test("rolls a folder back after a question, a second time without effect, and un
   expect((await cask(`rollback rolled/a/ --to ${at} --yes`)).at(-1)).toBe("nothing to do");
   await cask(`rollback rolled/a/ --to ${advice?.split(" ").at(-1)} --yes`);
   expect(await contents()).toEqual(junk);
+});
+
+test("names each object that was made public since, and exits with 1 until it is private", async () => {
+  const bucket = new Cask(node.url).bucket("exposed");
+  const setAcl = async (name: string, acl: string) => {
+    const answer = await fetch(`${node.s3Url}/exposed/${name}?acl`, { method: "PUT", headers: { "x-amz-acl": acl } });
+    expect(answer.status).toBe(200);
+  };
+  for (const name of ["logo", "salaries", "salaries-old"]) await bucket.put(name, name);
+  await setAcl("logo", "public-read");
+  const at = (await moment()).toISOString();
+  for (const name of ["salaries", "salaries-old"]) await setAcl(name, "public-read");
+  const named = (name: string) => expect.stringContaining(`the ACL of exposed/${name}: it was made public`);
+  const rollBack = async (place: string) => (await cask(`rollback ${place} --to ${at} --yes`)).slice(1);
+  expect(await rollBack("exposed/salaries")).toEqual([named("salaries"), "exit 1"]);
+
+  await bucket.delete("salaries-old");
+  const expected = [named("salaries"), named("salaries-old"), "exit 1"];
+  expect(await rollBack("exposed/")).toEqual(expect.arrayContaining(expected));
+  expect(await rollBack("exposed/")).toEqual(expected);
+
+  for (const name of ["salaries", "salaries-old"]) await setAcl(name, "private");
+  expect(await rollBack("exposed/")).toEqual(["nothing to do"]);
 });
 
 test("does not call a mistyped place unchanged", async () => {

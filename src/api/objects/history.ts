@@ -14,6 +14,8 @@ import { admitList } from "../../serving/authorize.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 import { ofDeletedBucket, timeIn } from "../../serving/earlier-files.ts";
 
+type HistoryEntry = Version & Partial<Pick<ChangedObject, "change" | "isMadePublic">>;
+
 export function asksForHistory(query: URLSearchParams): boolean {
   return query.has(VERSION_ID) || query.has(AS_OF);
 }
@@ -50,7 +52,7 @@ export async function listHistory(
   const after = query.get("after") ?? "";
   const id = query.get("after_version") ?? "";
   const below = id === "" ? undefined : { name: after, id };
-  const all = (some: ListQuery): Promise<Listing<Version>> => {
+  const all = (some: ListQuery): Promise<Listing<HistoryEntry>> => {
     if (query.has("versions")) return history.list(bucket, { ...some, below, withEnded: true });
     return history[query.has("changes") ? "listChanges" : "listAt"](bucket, some, timeIn(query));
   };
@@ -66,7 +68,11 @@ export async function listHistory(
     next: next === null ? null : last,
     ...(lastVersion?.name === last && { next_version: lastVersion.id }),
   };
-  sendJson(res, 200, { bucket, ...times, files: files.map(versionJson), folders, ...more });
+  // Clients undo each entry of `files`, and a change of the ACL alone can't be undone.
+  const shown = files.filter(({ change }) => change !== "acl").map(versionJson);
+  const madePublic = files.filter(({ isMadePublic }) => isMadePublic).map(({ name }) => name);
+  const publicity = madePublic.length > 0 && { made_public: madePublic };
+  sendJson(res, 200, { bucket, ...times, files: shown, folders, ...publicity, ...more });
 }
 
 export function versionJson(

@@ -85,6 +85,7 @@ export const RESPONSES = {
       folders: v.array(text),
       next: v.nullable(text),
       next_version: v.exactOptional(text),
+      made_public: v.exactOptional(v.array(text)),
     }),
     v.description("The response to `versions` or `as_of`."),
   ),

@@ -38,9 +38,10 @@ async function ask(time) {
   const { now } = await files.times(prefix);
   // A repetition spares what has changed since the first attempt.
   const until = begun.get(time);
-  const { steps, unknown, spared, summary } = await plan(time, until);
+  const { steps, unknown, spared, summary, madePublic } = await plan(time, until);
   const listed = (await files.times(prefix)).now.toISOString();
   const old =
+    (madePublic.length > 0 ? ` Made public since then, which stays so: ${namesOf(madePublic)}.` : "") +
     (unknown.length > 0 ? ` Too old to roll back: ${namesOf(unknown)}.` : "") +
     (spared.length > 0
       ? ` Changed since the first attempt: ${namesOf(spared)}. To include them, reload the page.`
@@ -74,7 +75,7 @@ async function ask(time) {
  * @param {string} time
  * @param {Date | undefined} until
  */
-function plan(time, until) {
+async function plan(time, until) {
   const stopping = new AbortController();
   const stop = button("Stop", () => stopping.abort(new Error("the search was stopped")));
   const progress = Object.assign(document.createElement("span"), { ariaLive: "off" });
@@ -83,7 +84,10 @@ function plan(time, until) {
     progress.textContent = `Checked up to ${name}`;
     if (!progress.isConnected) say("Counting… ", stop, " ", progress);
   };
-  return files.planRollback(new Date(time), { prefix, until, onSearched });
+  const names = /** @type {Set<string>} */ (new Set());
+  const onMadePublic = (/** @type {string} */ name) => void names.add(name);
+  const planned = await files.planRollback(new Date(time), { prefix, until, onSearched, onMadePublic });
+  return { ...planned, madePublic: [...names].map((name) => ({ name })) };
 }
 
 /** Whether the folder had no objects at that time, apart from empty folders. @param {string} time */

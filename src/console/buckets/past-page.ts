@@ -43,6 +43,7 @@ const MARKS = {
   replaced: html`<span class="tag warn">replaced since</span>`,
   changed: html`<span class="tag warn">changed since</span>`,
   added: html`<span class="tag good">added since</span>`,
+  acl: html`<span class="tag bad">made public since</span>`,
   unknown: html`<span class="tag">unknown then</span>`,
 };
 

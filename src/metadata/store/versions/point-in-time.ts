@@ -25,6 +25,8 @@ const WAS_PUBLISHED = `${CERTAIN_MS} <= :atMs`;
 const HAD_ENDED = `${WAS_PUBLISHED} AND changed_ms <= :atMs
   AND ifnull(details ->> '$.endedMs', 0) <= :atMs AND details ->> '$.endTimesMs' IS NULL`;
 
+const HAD_ITS_ACL = "ifnull(details ->> '$.setMs.acl', 0) <= :atMs";
+
 /** Work on the history of one key, which may pause before it returns. */
 type Search<Result> = Generator<MayPause, Result>;
 
@@ -54,7 +56,10 @@ export function listAt(db: SqliteFile, bucket: string, options: AtOptions): List
 
 /** The version of that time, or the current one if there was none. `unknown`: the earlier state can't be determined. */
 export interface ChangedObject extends ObjectVersion {
-  readonly change: "deleted" | "replaced" | "added" | "unknown";
+  /** `acl`: nothing has changed, except that the object was made public. */
+  readonly change: "deleted" | "replaced" | "added" | "unknown" | "acl";
+  /** Its ACL has become public since that time. A rollback does not undo that. */
+  readonly isMadePublic?: true;
   /** The ETag of the current version. */
   readonly etag: string | null;
 }
@@ -69,20 +74,33 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
     const now = found && !options.isExpired?.(found) ? found : null;
     const etag = now && etagOf(now);
     if (then?.isUncertain) return { ...then, etag, change: "unknown" };
-    if (then)
-      return now && origin(now) === origin(then) ? null : { ...then, etag, change: now ? "replaced" : "deleted" };
+    if (then && now && origin(now) === origin(then)) {
+      return isMadePublic(now, then, options.atMs) ? { ...then, etag, change: "acl", isMadePublic: true } : null;
+    }
+    if (then) {
+      const publicity = isMadePublic(then, then, options.atMs) && ({ isMadePublic: true } as const);
+      return { ...then, etag, change: now ? "replaced" : "deleted", ...publicity };
+    }
     const change = options.isKept ? "added" : "unknown";
     return now && { ...now, details: { ...now.details, parts: [] }, etag, change };
   }
   // Undoing a rollback needs the present state, which is uncertain while a skewed timestamp is about to be reached.
   const { nowMs = Number.MAX_SAFE_INTEGER } = options;
   const present = new Past(db, bucket, { limit: 1, atMs: nowMs, nowMs: nowMs + DIFFERENCE_MAX_MS, isKept: true });
-  return listKeys<ChangedObject>(db, bucket, past.keySources(isUnexpired(options)), options, function* (name, parse) {
+  const unexpired = isUnexpired(options);
+  const unchanged = { ...unexpired, sql: `${unexpired.sql} AND ${HAD_ITS_ACL}` };
+  return listKeys<ChangedObject>(db, bucket, past.keySources(unchanged), options, function* (name, parse) {
     const changed = yield* changeOf(name, parse);
     if (!changed) return;
     const current = yield* present.objectOf(name, parse);
     yield current?.isUncertain ? { ...changed, change: "unknown" } : changed;
   });
+}
+
+/** Whether `kept` is public, although `then`, the version that was current at `atMs`, may not have been at that time. */
+function isMadePublic(kept: ObjectVersion, then: ObjectVersion, atMs: number): boolean {
+  const wasPublic = then.details.acl === "public-read" && (then.attributeTimesMs?.acl ?? 0) <= atMs;
+  return kept.details.acl === "public-read" && !wasPublic;
 }
 
 /** An object that has expired counts as deleted, although its row has not changed yet. */
