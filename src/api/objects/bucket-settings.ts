@@ -17,22 +17,19 @@ export function settingsJson({ objects }: ObjectApiContext, bucket: string) {
   };
 }
 
-/**
- * `ttl` and `max_bytes` are set together. The quota and `keep` are set apart from them, because they need another
- * permission.
- */
+/** Changes the settings that are given, and leaves the others. Null removes one. */
 export async function changeSettings(
   { context, req }: ObjectExchange,
   bucket: string,
   given: Record<string, unknown>,
 ): Promise<void> {
-  const { ttl: ttlSeconds = null, max_bytes: maxBytes = null, quota_bytes: quotaBytes, keep, ...others } = given;
+  const { ttl: ttlSeconds, max_bytes: maxBytes, quota_bytes: quotaBytes, keep, ...others } = given;
   assertKnown("setting", Object.keys(others), []);
   const hasQuota = quotaBytes !== undefined;
   if (hasQuota) context.access.check(req, { action: "cask:Administer", bucket });
-  const isApart = (hasQuota || keep !== undefined) && !("ttl" in given || "max_bytes" in given);
   const changes = {
-    ...(!isApart && { ttlSeconds, maxBytes }),
+    ...(ttlSeconds !== undefined && { ttlSeconds }),
+    ...(maxBytes !== undefined && { maxBytes }),
     ...(hasQuota && { quotaBytes }),
     ...(keep !== undefined && { keep: await keepIn({ context, req }, bucket, keep) }),
   };

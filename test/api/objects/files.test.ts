@@ -194,6 +194,10 @@ describe("a bucket", () => {
     await put("x", "x", {}, "settings");
     expect((await fetch(urlOf("x", "settings"))).headers.get("x-cask-expires")).not.toBeNull();
     expect(await (await fetch(`${node.url}/files/settings/`)).json()).toMatchObject({ ttl: 3_600, max_bytes: null });
+    expect(await (await set({ max_bytes: 500 })).json()).toMatchObject({ ttl: 3_600, max_bytes: 500 });
+    expect(await (await set({ ttl: 60 })).json()).toMatchObject({ ttl: 60, max_bytes: 500 });
+    expect(await (await set({})).json()).toMatchObject({ ttl: 60, max_bytes: 500 });
+    expect(await (await set({ max_bytes: null })).json()).toMatchObject({ ttl: 60, max_bytes: null });
   });
 
   it("is a page for browsers, with escaped names", async () => {

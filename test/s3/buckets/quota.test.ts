@@ -55,6 +55,6 @@ test("only administrators change the quota, and it is independent of the other s
   await set("rights", { ttl: 100 });
   expect(await (await set("rights", { quota_bytes: 5 })).json()).toMatchObject({ ttl: 100, quota_bytes: 5 });
   expect((await set("rights", { quota_bytes: null }, "writer")).status).toBe(403);
-  expect(await (await set("rights", {}, "writer")).json()).toMatchObject({ ttl: null, quota_bytes: 5 });
+  expect(await (await set("rights", { ttl: null }, "writer")).json()).toMatchObject({ ttl: null, quota_bytes: 5 });
   for (const quota_bytes of [0, -1, "5"]) expect((await set("rights", { quota_bytes })).status).toBe(400);
 });
