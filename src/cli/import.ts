@@ -27,6 +27,7 @@ export interface ImportCommandOptions {
   readonly region: string | undefined;
   readonly dryRun?: boolean;
   readonly delete?: boolean;
+  readonly yes?: boolean;
   /** MB per second. */
   readonly rate?: string;
 }
@@ -55,12 +56,32 @@ export async function runImport(cask: Cask, terminal: Terminal, options: ImportC
     stopProgress = clock.timer(PROGRESS_EVERY_MS, showProgress);
   };
   let stopProgress = clock.timer(PROGRESS_EVERY_MS, showProgress);
+  const confirm = async (question: string) => {
+    if (options.yes) return true;
+    if (!process.stdin.isTTY) return false;
+    stopProgress();
+    const isAgreed = await terminal.confirm(question);
+    stopProgress = clock.timer(PROGRESS_EVERY_MS, showProgress);
+    return isAgreed;
+  };
   letYoungGenerationGrowTo(SEMI_SPACE_BYTES);
   // V8 counts buffers as growth. With less room, full collections would take half of the time for large objects.
   setFlagsFromString("--heap-growing-percent=300");
   try {
     const client = new DestinationClient(cask.requests);
-    await importAll({ connection, cask: client, buckets, isDryRun, deletes, clock, rate, totals, problems, print });
+    await importAll({
+      connection,
+      cask: client,
+      buckets,
+      isDryRun,
+      deletes,
+      confirm,
+      clock,
+      rate,
+      totals,
+      problems,
+      print,
+    });
   } finally {
     stopProgress();
     connection.close();

@@ -9,7 +9,7 @@ import type { AnswerTo } from "../protocol/import.ts";
 import { addressRuleNotes } from "../takeover/address-rules.ts";
 import type { Provided } from "../takeover/buckets.ts";
 import type { CopiedBucket } from "./comparison.ts";
-import { bringDeletions, confirmDeletions, takeStock } from "./deletions.ts";
+import { bringDeletions, confirmDeletions, confirmMassDeletion, takeStock } from "./deletions.ts";
 import { formerSourceOf } from "./identity.ts";
 import { Inventory } from "./inventory.ts";
 import { ObjectImport } from "./objects.ts";
@@ -70,6 +70,7 @@ async function mirror(run: Run, bucket: SourceBucket, present: BucketSettings, i
     await cask.ask({ action: "noteComplete", bucket: name, completeMs: source.beganMs });
 
   await confirmDeletions(run, bucket, inventory);
+  await confirmMassDeletion(run, name, inventory);
   await bringDeletions(run, name, inventory);
   await settings.afterObjects(inventory.isComplete(), objects.publicKey);
 }
@@ -101,6 +102,7 @@ export async function bringBucketDeletion(run: Run, bucket: string): Promise<voi
     const inventory = new Inventory();
     try {
       await takeStock(run, bucket, inventory);
+      await confirmMassDeletion(run, bucket, inventory);
       await bringDeletions(run, bucket, inventory);
     } finally {
       inventory.close();

@@ -1,6 +1,8 @@
 /** Finds the imported versions that the source's complete listing lacks, and deletes them. */
 
 import { forEachOf } from "../core/async/concurrently.ts";
+import { CaskError } from "../core/errors.ts";
+import { formatCount, formatNumber } from "../core/format.ts";
 import type { Inventory, VersionName } from "./inventory.ts";
 import { contentOf } from "./plan.ts";
 import { bringDeletion, type Run, subjectOf } from "./run.ts";
@@ -8,6 +10,9 @@ import type { SourceBucket } from "./source/settings.ts";
 import { isVersionAbsent } from "./source/version.ts";
 
 const CONCURRENCY = 16;
+
+/** In a tiny bucket, any everyday deletion is most of it. */
+const MASS_DELETION_MIN_COUNT = 5;
 
 /** Adds the versions in cask to the inventory, and names those that the copy has brought but cask lacks. */
 export async function takeStock(run: Run, bucket: string, inventory: Inventory): Promise<{ isSwitched: boolean }> {
@@ -31,6 +36,23 @@ function nameMissing(run: Run, bucket: string, inventory: Inventory): Promise<vo
       inventory.addIncomplete(name);
     }
   });
+}
+
+/**
+ * Rejects if `--delete` would take most of a bucket, unless the operator agrees. A source that is only partly restored
+ * confirms each deletion, so only a person can tell.
+ */
+export async function confirmMassDeletion(run: Run, bucket: string, inventory: Inventory): Promise<void> {
+  const surplusCount = inventory.surplusCount();
+  const storedCount = inventory.storedCount();
+  const isMost = surplusCount >= MASS_DELETION_MIN_COUNT && 2 * surplusCount > storedCount;
+  if (!isMost || !run.deletes || run.isDryRun) return;
+  const lack = `the source lacks ${formatNumber(surplusCount)} of the ${formatCount(storedCount, "version")}`;
+  if (await run.confirm(`${lack} in ${bucket}. Delete them in cask?`)) return;
+  throw new CaskError(
+    "PRECONDITION_FAILED",
+    `${lack}, so nothing is deleted. If the source is complete, repeat this with --delete --yes`,
+  );
 }
 
 /**

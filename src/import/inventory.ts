@@ -65,6 +65,10 @@ export class Inventory {
     return this.selectUnserved.get(name) !== undefined;
   }
 
+  storedCount(): number {
+    return Number(this.db.prepare("SELECT count(*) AS count FROM stored").get()?.["count"]);
+  }
+
   surplusCount(): number {
     return Number(this.db.prepare(`SELECT count(*) AS count ${FROM_SURPLUS}`).get()?.["count"]);
   }

@@ -40,6 +40,8 @@ export interface Run {
   readonly hasOutdatedKeys: boolean;
   readonly isDryRun: boolean;
   readonly deletes: boolean;
+  /** Asks the operator. Resolves with false if nobody can answer. */
+  readonly confirm: (question: string) => Promise<boolean>;
   readonly clock: Clock;
   readonly rate: Rate;
   readonly totals: Totals;

@@ -398,6 +398,23 @@ describe("what deletes or publishes", () => {
     expect(await hasSetting("lifecycle")).toBe(true);
   });
 
+  test("deletes neither most of a bucket nor all of it without --yes", async () => {
+    const keys = [..."abcdefghijkl"];
+    const bucket = provider.add(name, Object.fromEntries(keys.map((key) => [key, key])));
+    await importFully(provider, cask);
+    for (const key of keys.slice(5)) bucket.objects.delete(key);
+    expect((await importPartly(provider, cask, "--delete")).output).toContain("lacks 7 of the 12 versions");
+    expect(await keysIn()).toEqual(keys);
+    await importFully(provider, cask, "--delete", "--yes");
+    expect(await keysIn()).toEqual(keys.slice(0, 5));
+
+    provider.add(`${name}-proof`, { a: "1" });
+    await importFully(provider, cask);
+    provider.buckets.delete(name);
+    expect((await importPartly(provider, cask, "--delete")).output).toContain("lacks 5 of the 5 versions");
+    expect(await keysIn()).toEqual(keys.slice(0, 5));
+  });
+
   test("lifts no Deny while the bucket has what the source has deleted", async () => {
     const bucket = provider.add(name, { salaries: "1" });
     bucket.settings["policy"] = forEverybody(deny("GetObject", `${name}/salaries`));
