@@ -71,6 +71,19 @@ test("continues after a failing step, and doubles the wait after each failure up
   await worker.stop();
 });
 
+test("does not wait longer because wake-ups have failed during a short fault", async () => {
+  const { clock, worker, timesMs } = scripted([...Array(11).fill(new Error("broken")), "idle"]);
+  worker.start();
+  for (let count = 0; count < 10; count++) {
+    await clock.advance(100);
+    worker.wake();
+    await settle();
+  }
+  await clock.advance(3_000);
+  expect(timesMs.slice(10)).toEqual([1_000, 4_000]);
+  await worker.stop();
+});
+
 test("resets the wait after a success, and reports that it works again", async () => {
   const { clock, worker, timesMs } = scripted([new Error("1"), new Error("2"), "idle", new Error("3"), "idle"]);
   worker.start();

@@ -43,7 +43,8 @@ export class Worker {
   private state: WorkerStatus["state"] = "stopped";
   private steps = 0;
   private failures = 0;
-  private failuresInARow = 0;
+  /** When the first of the current run of failures happened, or null after a success. */
+  private failingSinceMs: number | null = null;
   private lastError: string | null = null;
   private lastStepAtMs: number | null = null;
   private paused = false;
@@ -110,7 +111,7 @@ export class Worker {
     this.state = "working";
     try {
       const result = await this.options.step(signal);
-      this.failuresInARow = 0;
+      this.failingSinceMs = null;
       this.state = "waiting";
       if (result === "busy") return 0;
       return this.jittered(Math.max(this.leastWaitMs, result === "idle" ? this.options.intervalMs : result.afterMs));
@@ -130,11 +131,13 @@ export class Worker {
     }
     this.state = "failing";
     this.failures++;
-    this.failuresInARow++;
     this.lastError = shortenKeys(messageOf(error));
     this.options.log.warn({ worker: this.name, err: error }, `worker ${this.name} failed and will retry`);
-    const firstMs = Math.max(WORKER_BACKOFF_MIN_MS, this.options.intervalMs);
-    return this.jittered(Math.min(WORKER_BACKOFF_MAX_MS, firstMs * 2 ** Math.min(this.failuresInARow, 16)));
+    // The wait grows with the age of the fault. A count of failures would also grow with each wake-up.
+    const nowMs = this.options.clock.nowMs();
+    this.failingSinceMs ??= nowMs;
+    const firstMs = 2 * Math.max(WORKER_BACKOFF_MIN_MS, this.options.intervalMs);
+    return this.jittered(Math.min(WORKER_BACKOFF_MAX_MS, firstMs + nowMs - this.failingSinceMs));
   }
 
   private jittered(ms: number): number {
