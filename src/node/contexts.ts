@@ -1,4 +1,5 @@
 import { CACHE_BUCKET } from "../access/access.ts";
+import { diskIdOf } from "../core/disk-id.ts";
 import { networkShareOf } from "../core/network-share.ts";
 import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
@@ -77,6 +78,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     gossip: () => members.gossip?.gossip.status() ?? null,
     backendKind: parts.config.CASK_BACKEND,
     metadataShare: networkShareOf(parts.config.CASK_STATE_DIR),
+    diskId: parts.config.CASK_BACKEND === "disk" ? diskIdOf(parts.config.CASK_DISK_BACKEND_ROOT) : undefined,
     volumeTouchedByMinio: () => parts.minioWatch?.touchedVolume ?? null,
     refusedReloads: () => [...parts.refusedReloads.values()],
     s3Figures: parts.opened.s3Figures,

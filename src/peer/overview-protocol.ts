@@ -99,6 +99,8 @@ const REPORT = v.object({
   /** Whether `isFailing` may change within seconds, because a test write has not ended. */
   isTestingDrive: v.optional(v.boolean()),
   spread: v.optional(amount),
+  /** See `diskIdOf`. Missing if the replicas are on no known disk. */
+  disk: v.optional(text),
   /** Equal on nodes that see the same live members in the same zones. */
   ring: text,
   voting: v.object({ voters: v.array(text), quorum: amount, leastQuorum: amount, isChanging: v.boolean() }),

@@ -238,6 +238,8 @@ export interface StatusContext extends BaseContext {
   readonly backendKind: string;
   /** The network file system that holds the metadata database, or null. */
   readonly metadataShare: string | null;
+  /** See `diskIdOf`. */
+  readonly diskId: string | undefined;
   /** Returns the volume to which MinIO has written since its takeover, or null. */
   readonly volumeTouchedByMinio: () => string | null;
   /** Returns why files with settings or certificates were refused at their last reload. */

@@ -34,6 +34,7 @@ export function ownReport(context: StatusContext) {
       state,
       isTestingDrive: writes.isTestingDrive,
       spread,
+      disk: context.diskId,
       ring,
       voting,
       drain: { state: drain.state, text: drain.text },

@@ -5,6 +5,7 @@ import type { HealthFacts, ShownNode } from "../snapshot.ts";
 import { clusterNotices } from "./cluster-notices.ts";
 import { type Level, type Notice, type NoticeCode, notice } from "./notice.ts";
 import { recoveryOfAll } from "./recovery.ts";
+import { sharedDiskRisk } from "./shared-disks.ts";
 import {
   aboutCapacity,
   aboutOutage,
@@ -91,7 +92,8 @@ function noticesOfNodes(facts: HealthFacts): ClusterNotice[] {
 }
 
 /** Returns the notice for a cluster without any findings. */
-function allIsWell({ status: { repair, replication } }: HealthFacts, recovering: readonly string[]): Notice {
+function allIsWell(facts: HealthFacts, recovering: readonly string[]): Notice {
+  const { repair, replication } = facts.status;
   if (repair.reconcile.missingCopies === null) {
     return notice(
       "good",
@@ -103,9 +105,9 @@ function allIsWell({ status: { repair, replication } }: HealthFacts, recovering:
   if (recovering.length > 0) {
     return notice("good", "settling", "No problems are known, but stop no node yet.", `${recovering.join(". ")}.`);
   }
-  const detail =
-    replication.wanted === 1
-      ? "No damage is known, but there is only one copy of each object."
-      : "All blobs are fully replicated, and no damaged replicas are known.";
+  const risk = replication.wanted === 1 ? "there is only one copy of each object" : sharedDiskRisk(facts);
+  const detail = risk
+    ? `No damage is known, but ${risk}.`
+    : "All blobs are fully replicated, and no damaged replicas are known.";
   return notice("good", "healthy", "Healthy.", detail);
 }
