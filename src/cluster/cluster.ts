@@ -69,6 +69,8 @@ export interface ClusterOptions extends ClusterHooks, Services {
   /** Default: the ring. */
   readonly placements?: Placements;
   readonly hasNeighbors: boolean;
+  /** Even without neighbors, this node must meet another one before it knows what its cluster holds. */
+  readonly awaitsPeers?: boolean;
   readonly ownPeer: Peer;
   /** Blobs of a node that is down for less than this are not copied elsewhere. */
   readonly repairGraceMs: number;
@@ -108,7 +110,7 @@ export class Cluster {
 
   constructor(options: ClusterOptions) {
     this.options = options;
-    this.hasNeighbors = options.hasNeighbors;
+    this.hasNeighbors = options.hasNeighbors || options.awaitsPeers === true;
     this.membersHaveData = options.known.haveData ?? false;
     this.otherClusters = new OtherClusters(options.clock);
     this.placements = options.placements ?? new Placements();
@@ -384,6 +386,7 @@ export class Cluster {
    * `hasWaited`: the other members would have found it by now.
    */
   async noteNoNeighbors(hasWaited: boolean): Promise<void> {
+    if (this.options.awaitsPeers) return;
     this.hasNeighbors = false;
     if (this.leastReplicas <= this.writeQuorum || !(hasWaited || this.options.hasData())) return;
     this.leastReplicas = this.writeQuorum;

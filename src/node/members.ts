@@ -18,7 +18,7 @@ import type { Metrics } from "../core/metrics.ts";
 import { VERSION } from "../core/version.ts";
 import { resolveHost } from "../gossip/own-endpoint.ts";
 import { formatEndpoint } from "../gossip/wire/endpoint.ts";
-import { deriveNodeSecret } from "../peer/protocol.ts";
+import { ALL_NODES, deriveNodeSecret } from "../peer/protocol.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { GossipPort } from "./machine.ts";
 import type { Replicas } from "./replicas.ts";
@@ -176,6 +176,7 @@ function buildCluster(
       writeQuorum: config.CASK_WRITE_QUORUM,
     },
     hasNeighbors: config.CASK_NEIGHBORS.length > 0,
+    awaitsPeers: drive === undefined && port !== null && needsPeers(config) && hasNoPast(known),
     seeds: config.CASK_NEIGHBORS.map(nameOf),
     ownPeer: localPeer,
     repairGraceMs: config.CASK_REPAIR_GRACE,
@@ -187,6 +188,20 @@ function buildCluster(
     clock,
     log,
   });
+}
+
+/**
+ * Whether the settings ask for more replicas than a node alone can store. The first node of a cluster may have no
+ * neighbors, and then only this tells it, after the loss of its disk, from a single new node.
+ */
+function needsPeers({ CASK_WRITE_QUORUM: quorum, CASK_REPLICATION: replication }: Config): boolean {
+  const fixedReplication = replication === ALL_NODES ? undefined : replication;
+  return (quorum ?? fixedReplication ?? 1) > 1;
+}
+
+/** Whether a node has neither met another one, nor been able to acknowledge uploads alone. */
+function hasNoPast({ members, forgotten, leastReplicas }: KnownCluster): boolean {
+  return members.length === 0 && forgotten.length === 0 && leastReplicas !== 1;
 }
 
 async function buildGossip(
