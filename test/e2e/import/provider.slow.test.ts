@@ -410,7 +410,7 @@ describe("what deletes or publishes", () => {
 
     provider.add(`${name}-proof`, { a: "1" });
     await importFully(provider, cask);
-    provider.buckets.delete(name);
+    provider.accounts.get(ROOT.name)?.delete(name);
     expect((await importPartly(provider, cask, "--delete")).output).toContain("lacks 5 of the 5 versions");
     expect(await keysIn()).toEqual(keys.slice(0, 5));
   });

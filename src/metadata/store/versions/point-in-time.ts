@@ -97,7 +97,7 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
   });
 }
 
-/** Whether `kept` is public, although `then`, the version that was current at `atMs`, may not have been at that time. */
+/** Whether `kept` is public, although it is not known that `then` was public at `atMs`. */
 function isMadePublic(kept: ObjectVersion, then: ObjectVersion, atMs: number): boolean {
   const wasPublic = then.details.acl === "public-read" && (then.attributeTimesMs?.acl ?? 0) <= atMs;
   return kept.details.acl === "public-read" && !wasPublic;

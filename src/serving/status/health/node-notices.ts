@@ -53,8 +53,8 @@ function aboutNode({ node, members, repair: { drain } }: Status): Notice[] {
   if (!node.joined) {
     const summary = "This node has not joined its neighbors yet (CASK_NEIGHBORS).";
     const remedy =
-      "It answers 503 for blobs that it does not have. Start the other nodes. To run it alone, unset " +
-      "CASK_NEIGHBORS, CASK_REPLICATION and CASK_WRITE_QUORUM.";
+      "It answers 503 for blobs that it does not have. Start the other nodes. If it is new and meant to run alone, " +
+      "unset CASK_NEIGHBORS, CASK_REPLICATION and CASK_WRITE_QUORUM.";
     notices.push(notice("warn", "not_joined", summary, remedy));
   }
   if (node.metadata_stuck) {
