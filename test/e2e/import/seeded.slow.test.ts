@@ -37,7 +37,7 @@ async function move(seed: number, cask: To, roundCount: number): Promise<Server>
   try {
     for (let round = 0; round < roundCount; round++) {
       await application.change(40);
-      const { child, ended } = startImport(relay, cask, ...(random.next() < 0.5 ? ["--delete"] : []));
+      const { child, ended } = startImport(relay, cask, ...(random.next() < 0.5 ? ["--delete", "--yes"] : []));
       let downloadsLeft = round % 2 === 1 ? Math.ceil(12 * random.next()) : Number.POSITIVE_INFINITY;
       let changes = Promise.resolve();
       relay.change = async (line, response) => {
@@ -56,8 +56,8 @@ async function move(seed: number, cask: To, roundCount: number): Promise<Server>
   } finally {
     relay.close();
   }
-  await importFully(minio, cask, "--delete");
-  const { totals } = await importFully(minio, cask, "--delete");
+  await importFully(minio, cask, "--delete", "--yes");
+  const { totals } = await importFully(minio, cask, "--delete", "--yes");
   expect(totals).toMatchObject({ copied: 0, updated: 0, settings: 0, deleted: 0, matching: totals.listed });
   return minio;
 }

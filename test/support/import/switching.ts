@@ -205,7 +205,8 @@ export class SwitchingMove {
     if (!before.get("plain")?.view) return;
     this.actions.push("import the stranger");
     this.relay.target = stranger.url;
-    const { exitCode } = await startImport({ url: this.relay.url, key: stranger.key }, this.cask, "--delete").ended;
+    const { exitCode } = await startImport({ url: this.relay.url, key: stranger.key }, this.cask, "--delete", "--yes")
+      .ended;
     this.relay.target = source.url;
     assert.equal(exitCode, 1);
     assert.deepEqual(await this.statesInCask(), before, "another account has changed the buckets");
@@ -216,7 +217,7 @@ export class SwitchingMove {
     const { source } = this.options;
     const before = await this.statesInCask();
     const couldLogIn = await this.canLogIn();
-    const flags = deletes ? ["--delete"] : [];
+    const flags = deletes ? ["--delete", "--yes"] : [];
     const { child, ended } = startImport({ url: this.relay.url, key: source.key }, this.cask, ...flags);
     let requestCount = 0;
     this.relay.change = (_line, response) => {
