@@ -221,7 +221,7 @@ function dropCorrupt(db: SqliteFile, ids: readonly string[]): void {
   db.exec("DROP INDEX by_age; DROP INDEX least_used; REINDEX versions");
   for (const id of ids) db.run("DELETE FROM versions WHERE id = ?", id);
   // No index can be built over malformed JSON. Other such records stay corrupt, but become well-formed.
-  const isMalformed = `bucket = '${SYSTEM_BUCKET}' AND state = ${LIVE} AND size = 0 AND NOT json_valid(details)`;
+  const isMalformed = `bucket = '${SYSTEM_BUCKET}' AND size = 0 AND NOT json_valid(details)`;
   db.run(`UPDATE versions SET details = '{"parts":[],"modifiedMs":0,"sum":"00000000"}' WHERE ${isMalformed}`);
   db.exec(SCHEMA);
   beginEpoch(db);

@@ -16,7 +16,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
       'needs !== "current" ? []',
     ],
   ],
-  ["strict-majority", "a new node counts for the majority", ["metadata/quorums.ts", "settings.needsMajority || ", ""]],
+  ["strict-majority", "a new node counts for the majority", ["metadata/quorums.ts", "needsMajority || ", ""]],
   [
     "voter-settles",
     "a voter confirms a learner's change without waiting for leases",
