@@ -1,6 +1,5 @@
 /** Restores the settings of buckets, and says where a bucket ends up with other ones than the state has. */
 
-import { isDeepStrictEqual } from "node:util";
 import { accessSettingsOf, haveSameAccess } from "../../buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS, isPublicBucket } from "../../buckets/settings.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
@@ -8,6 +7,7 @@ import type { SavedBucket } from "../lines.ts";
 import type { AccessGuard } from "./access-guard.ts";
 import type { AccessLimit } from "./access-limit.ts";
 import type { CurrentSettings } from "./current-settings.ts";
+import { describeDeletingSettings } from "./deleting-settings.ts";
 import { ROLLBACK_OPTION } from "./restore-options.ts";
 import type { RestoreRun } from "./restore-run.ts";
 import type { SavedAccess } from "./saved-access.ts";
@@ -46,6 +46,7 @@ export class BucketRestore {
       if (next) await this.store(bucket, next);
       this.noteAccess(bucket, { saved, former, isPartial });
       this.noteDeletingSettings(bucket, former);
+      if (isPartial) this.noteUnsavedSettings(bucket, saved);
     } catch (error) {
       if (!hasCode(error, "BAD_REQUEST")) throw error;
       this.run.addProblem(`the settings of ${bucket}: ${messageOf(error)}`);
@@ -103,15 +104,21 @@ export class BucketRestore {
    * back.
    */
   private noteDeletingSettings(bucket: string, former: BucketSettings): void {
-    const { ttlSeconds, maxBytes, lifecycle } = this.states.cluster.get(bucket);
-    const brought: string[] = [];
-    if (ttlSeconds && ttlSeconds !== former.ttlSeconds) brought.push(`ttl ${ttlSeconds}`);
-    if (maxBytes && maxBytes !== former.maxBytes) brought.push(`max_bytes ${maxBytes}`);
-    if (lifecycle && !isDeepStrictEqual(lifecycle, former.lifecycle)) brought.push("lifecycle rules");
+    const brought = describeDeletingSettings(this.states.cluster.get(bucket), former);
     if (brought.length === 0) return;
     this.run.note(
       `${bucket} gets its saved ${brought.join(" and ")}, which can delete restored objects too. ` +
         "If that caused the loss, remove it before you restore an older state",
+    );
+  }
+
+  /** The restore of a prefix removes no setting, because the rest of the bucket may need it. */
+  private noteUnsavedSettings(bucket: string, saved: BucketSettings): void {
+    const unsaved = describeDeletingSettings(this.states.cluster.get(bucket), saved);
+    if (unsaved.length === 0) return;
+    this.run.note(
+      `${bucket} keeps its ${unsaved.join(" and ")}, which the snapshot lacks, and which can delete restored objects; ` +
+        "--replace for the whole bucket restores the saved settings",
     );
   }
 
