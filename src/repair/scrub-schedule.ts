@@ -10,8 +10,8 @@ export interface ScrubSchedule {
   /** The least time between two spot checks during a rest. */
   readonly spotCheckEveryMs: number;
   /**
-   * On a disk, a spot check verifies bytes, and any damage ends the rest. Elsewhere it only looks whether the replica
-   * is there.
+   * On a disk, the spot checks of a rest verify bytes, and any damage ends the rest. Elsewhere they only look whether
+   * the replica is there.
    */
   readonly isDisk: boolean;
 }

@@ -13,7 +13,7 @@ import { IncompleteListing } from "../storage/backend.ts";
 import type { Inventory, ReplicaTotal } from "../storage/inventory.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 import { nextPassMs, PASSES_APART_MAX_MS, type ScrubSchedule } from "./scrub-schedule.ts";
-import { randomKeys, type SpotCheckOptions, type SpotFinding, spotCheck } from "./spot-check.ts";
+import { lookFor, randomKeys, type SpotCheckOptions, type SpotFinding, verifyBeginning } from "./spot-check.ts";
 
 const SCRUB_CONCURRENCY = 2;
 
@@ -154,13 +154,14 @@ export class Scrub {
   }
 
   /**
-   * Makes some spot checks at once, if they show more than a listing does. Rejects if most of them find an unreadable
-   * replica: the inventory of such a disk says nothing about what it could still deliver.
+   * Reads the beginning of some random replicas, and rejects if too many are unreadable: the inventory of such storage
+   * says nothing about what it could still deliver. A disk may have a few bad sectors. In a bucket, one unreadable
+   * replica points to a rule that affects many, such as one that archives the older ones.
    */
   async verifySample(signal: AbortSignal): Promise<void> {
-    if (!this.options.schedule.isDisk) return;
     const sample = randomKeys(this.options, SAMPLE_COUNT);
-    const failingCount = Math.max(FAILED_SAMPLE_MIN_COUNT, Math.floor(sample.length / 2) + 1);
+    const majorityCount = Math.max(FAILED_SAMPLE_MIN_COUNT, Math.floor(sample.length / 2) + 1);
+    const failingCount = this.options.schedule.isDisk ? majorityCount : 1;
     const known = sample.filter((key) => this.isKnownUnreadable(key));
     let unreadableCount = 0;
     for (const key of sample.filter((each) => !known.includes(each))) {
@@ -179,11 +180,11 @@ export class Scrub {
   }
 
   private failedSample({ length }: readonly Key[]): CaskError {
-    return new CaskError(
-      "STORAGE_FAILED",
-      `most of ${length} random replicas are unreadable. Wipe no other drive. ` +
-        'Repair or replace this one, or run "cask drain" on its node',
-    );
+    const message = this.options.schedule.isDisk
+      ? `most of ${length} random replicas are unreadable. Wipe no other drive. Repair or replace this one`
+      : "the bucket lists replicas that it does not deliver. Wipe no other drive. " +
+        "Check the bucket's permissions, and bring back what a lifecycle rule has archived";
+    return new CaskError("STORAGE_FAILED", `${message}, or run "cask drain" on its node`);
   }
 
   private isKnownUnreadable(key: Key): boolean {
@@ -329,7 +330,7 @@ export class Scrub {
     this.spotCheckedMs = nowMs;
     const [key] = randomKeys(this.options, 1);
     if (key === undefined) return;
-    const finding = await this.check(key, signal);
+    const finding = await (this.options.schedule.isDisk ? this.check(key, signal) : lookFor(this.options, key));
     if (finding === "missing") await this.audit(signal);
     if (finding === "unverified" && nowMs >= this.wholeCheckedMs + WHOLE_CHECK_EVERY_MS) {
       this.wholeCheckedMs = nowMs;
@@ -340,7 +341,7 @@ export class Scrub {
   /** Returns null for a replica that is known to be unreadable, which has its own retries. */
   private async check(key: Key, signal: AbortSignal): Promise<SpotFinding | null> {
     if (this.isKnownUnreadable(key)) return null;
-    const finding = await spotCheck(this.options, key);
+    const finding = await verifyBeginning(this.options, key);
     if (finding === "damaged") this.noteDamage(key);
     if (finding !== "unreadable") return finding;
     await this.visit(key, signal); // a busy disk may miss one deadline

@@ -7,7 +7,6 @@ import type { LocalPeer } from "../replica/local-peer.ts";
 import { readFirstChunk, verify } from "../replica/verify.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { lacks } from "./repair-plan.ts";
-import type { ScrubSchedule } from "./scrub-schedule.ts";
 
 /** A replica without fingerprints can only be verified as a whole. A spot check does that up to this size. */
 const HASHED_MAX_BYTES = 8 * MIB;
@@ -15,7 +14,6 @@ const HASHED_MAX_BYTES = 8 * MIB;
 export interface SpotCheckOptions {
   readonly backend: Pick<Inventory, "ready" | "keysIn">;
   readonly own: Pick<LocalPeer, "getForScrub" | "has">;
-  readonly schedule: Pick<ScrubSchedule, "isDisk">;
   readonly random: Random;
 }
 
@@ -32,14 +30,10 @@ export function randomKeys({ backend, random }: SpotCheckOptions, count: number)
 }
 
 /**
- * Checks one replica at little cost. That seldom finds bit rot, but storage that has failed, or was unmounted, emptied
- * or overwritten, fails it whichever replica it takes.
+ * Checks one replica at little cost. That seldom finds bit rot, but storage that has failed, or was unmounted, emptied,
+ * overwritten or archived, fails it whichever replica it takes.
  */
-export function spotCheck({ own, schedule }: SpotCheckOptions, key: Key): Promise<SpotFinding> {
-  return schedule.isDisk ? verifyBeginning(own, key) : lookFor(own, key);
-}
-
-async function verifyBeginning(own: SpotCheckOptions["own"], key: Key): Promise<SpotFinding> {
+export async function verifyBeginning({ own }: SpotCheckOptions, key: Key): Promise<SpotFinding> {
   try {
     const body = await own.getForScrub(key);
     if (!body) return "sound"; // deleted in the meantime
@@ -52,7 +46,8 @@ async function verifyBeginning(own: SpotCheckOptions["own"], key: Key): Promise<
   }
 }
 
-async function lookFor(own: SpotCheckOptions["own"], key: Key): Promise<SpotFinding> {
+/** Only finds out whether a replica is there, which costs no download. */
+export async function lookFor({ own }: SpotCheckOptions, key: Key): Promise<SpotFinding> {
   const [status] = await own.has([key]);
   return lacks(status) ? "missing" : "sound";
 }
