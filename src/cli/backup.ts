@@ -115,8 +115,9 @@ async function saveAndRemove(
     );
   }
   await terminal.result(result, lines.join("\n"));
-  if (problems > 0) process.exitCode = 1;
-  if (rules && (problems > 0 || unverified))
+  const isPartial = problems > 0 || unverified !== undefined;
+  if (isPartial) process.exitCode = 1;
+  if (rules && isPartial)
     terminal.note("old snapshots stay, because they may have what this one lacks");
   else if (rules) {
     await removeSnapshots(terminal, () =>
