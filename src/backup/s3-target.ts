@@ -1,15 +1,5 @@
 import { Readable } from "node:stream";
-import {
-  CompleteMultipartUploadCommand,
-  DeleteObjectCommand,
-  GetObjectCommand,
-  type GetObjectCommandInput,
-  HeadObjectCommand,
-  ListObjectsV2Command,
-  type ListObjectsV2CommandOutput,
-  PutObjectCommand,
-  UploadPartCommand,
-} from "@aws-sdk/client-s3";
+import { CompleteMultipartUploadCommand, PutObjectCommand, UploadPartCommand } from "@aws-sdk/client-s3";
 import { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS, NODE_REGION_CONFIG_OPTIONS } from "@smithy/core/config";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
@@ -17,10 +7,11 @@ import { MIB } from "../core/limits.ts";
 import { SystemRandom } from "../core/random.ts";
 import { copiesOf } from "../replica/opened.ts";
 import { S3Connection, type SendOptions } from "../storage/s3/client.ts";
-import { BadAnswer, hasStatus, statusOf } from "../storage/s3/errors.ts";
-import { EMPTY_PAGES_MAX_COUNT } from "../storage/s3/objects.ts";
+import { hasStatus, saysNoSuchKey, statusOf } from "../storage/s3/errors.ts";
+import { type OpenedObject, S3Objects } from "../storage/s3/objects.ts";
 import { downloadStream, type S3Command, uploadStream } from "../storage/s3/transfers.ts";
 import { S3Traffic } from "../storage/s3/usage.ts";
+import { CONTENTS } from "./contents.ts";
 import { TargetFull } from "./full-target.ts";
 import { resumed } from "./streams/resumed.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
@@ -62,7 +53,7 @@ export interface S3TargetOptions extends TargetOptions {
 export class S3Target implements Target {
   readonly name: string;
   private readonly connection: S3Connection;
-  private readonly bucket: string;
+  private readonly objects: S3Objects;
   private readonly prefix: string;
   private readonly signal: AbortSignal | undefined;
   private readonly clock: Clock;
@@ -70,7 +61,6 @@ export class S3Target implements Target {
   constructor({ bucket, prefix, endpoint, region, signal, clock = new SystemClock() }: S3TargetOptions) {
     this.clock = clock;
     this.signal = signal;
-    this.bucket = bucket;
     this.prefix = prefix === "" || prefix.endsWith("/") ? prefix : `${prefix}/`;
     this.name = `s3://${bucket}/${this.prefix}`;
     const isAmazon = endpoint === undefined;
@@ -85,6 +75,7 @@ export class S3Target implements Target {
       clock,
       random: new SystemRandom(),
     });
+    this.objects = new S3Objects(this.connection);
   }
 
   async put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes = 0): Promise<void> {
@@ -121,80 +112,52 @@ export class S3Target implements Target {
   }
 
   async get(path: string): Promise<AsyncIterable<Uint8Array> | null> {
-    const found = await this.find(() => this.open(path));
-    if (!found) return null;
-    const reopen = async (offset: number) => {
-      if (offset === found.sizeBytes) return Readable.from([]);
-      try {
-        const rest = await this.open(path, { Range: `bytes=${offset}-`, IfMatch: found.etag });
-        return rest.chunks;
-      } catch (error) {
-        throw this.failed(error);
-      }
+    const name = this.prefix + path;
+    const first = await this.explained(this.objects.open(name));
+    if (!first) return null;
+    const { sizeBytes, etag } = first.stat;
+    const chunksOf = ({ body }: OpenedObject) => downloadStream(body, this.clock, TIMING.attemptMs);
+    const reopen = async (start: number) => {
+      if (start === sizeBytes) return Readable.from([]);
+      const rest = await this.explained(this.objects.open(name, { start, end: sizeBytes - 1 }, etag));
+      if (!rest) throw this.failed(new Error(`${path} was deleted during its download`));
+      return chunksOf(rest);
     };
-    return resumed(found.chunks, reopen, (error) => this.failed(error));
+    return resumed(chunksOf(first), reopen, (error) => this.failed(error));
   }
 
-  private async open(path: string, range: Pick<GetObjectCommandInput, "Range" | "IfMatch"> = {}) {
-    const command = new GetObjectCommand({ ...this.locationOf(path), ...range });
-    const response = await this.connection.send({ kind: "read" }, (client, abortSignal) =>
-      client.send(command, { abortSignal }),
-    );
-    const chunks = downloadStream(response.Body as Readable, this.clock, TIMING.attemptMs);
-    return { chunks, sizeBytes: response.ContentLength, etag: response.ETag };
-  }
-
-  async *list(folder: string, after?: string): AsyncGenerator<string> {
-    const query = { Bucket: this.bucket, Prefix: this.prefix + folder, StartAfter: after && this.prefix + after };
-    const { signal } = this;
-    let token: string | undefined;
-    let emptyCount = 0;
-    do {
-      const command = new ListObjectsV2Command({ ...query, ContinuationToken: token });
-      const page = await this.connection
-        .send({ kind: "list", signal }, async (client, abortSignal) =>
-          checkedPage(await client.send(command, { abortSignal }), token),
-        )
-        .catch((error: unknown) => Promise.reject(signal?.reason ?? this.failed(error)));
-      emptyCount = page.Contents?.length ? 0 : emptyCount + 1;
-      if (emptyCount > EMPTY_PAGES_MAX_COUNT) throw this.failed(new BadAnswer("a listing returns only empty pages"));
-      for (const { Key } of page.Contents ?? []) yield (Key as string).slice(this.prefix.length);
-      token = page.NextContinuationToken;
-    } while (token);
+  async *list(folder: string, after?: string, onArchived?: (path: string) => void): AsyncGenerator<string> {
+    const { prefix, signal } = this;
+    const objects = this.objects.listAll(prefix + folder, after ? prefix + after : undefined, signal);
+    try {
+      for await (const { name, isArchived } of objects) {
+        const path = name.slice(prefix.length);
+        if (isArchived) onArchived?.(path);
+        yield path;
+      }
+    } catch (error) {
+      throw signal?.reason ?? this.failed(error);
+    }
   }
 
   async delete(path: string): Promise<void> {
-    const command = new DeleteObjectCommand(this.locationOf(path));
     // Some providers allow one write a second to a key, and a short round deletes its lock sooner.
     const attempts = (error: unknown) => (hasStatus(error, TOO_MANY_REQUESTS) ? PATIENT_ATTEMPTS : TIMING.attempts);
-    await this.find(() =>
-      this.connection.send({ kind: "delete", attempts }, (client, abortSignal) =>
-        client.send(command, { abortSignal }),
-      ),
-    );
+    try {
+      await this.objects.remove(this.prefix + path, undefined, attempts);
+    } catch (error) {
+      if (!saysNoSuchKey(error)) throw this.failed(error);
+    }
   }
 
   async exists(path: string): Promise<boolean> {
-    const command = new HeadObjectCommand(this.locationOf(path));
-    const send = () =>
-      this.connection.send({ kind: "look" }, (client, abortSignal) => client.send(command, { abortSignal }));
-    // The response to a HEAD has no body, and so no error code.
-    const found = await this.find(send, ["NoSuchKey", "NotFound"]);
-    return found !== null;
+    const stat = await this.explained(this.objects.tryHead(this.prefix + path));
+    const isArchivedContent = stat?.isArchived && path.startsWith(CONTENTS);
+    return stat !== null && !isArchivedContent;
   }
 
-  private locationOf(path: string) {
-    return { Bucket: this.bucket, Key: this.prefix + path };
-  }
-
-  /** Returns null if there is no such object. A missing bucket is an error, and so is a bare 404, as from a proxy. */
-  private async find<T>(send: () => Promise<T>, absentNames = ["NoSuchKey"]): Promise<T | null> {
-    try {
-      return await send();
-    } catch (error) {
-      if (absentNames.includes((error as Error).name)) return null;
-      throw this.failed(error);
-    }
+  private explained<T>(request: Promise<T>): Promise<T> {
+    return request.catch((error: unknown) => Promise.reject(this.failed(error)));
   }
 
   private failed(error: unknown): CaskError {
@@ -209,17 +172,6 @@ export class S3Target implements Target {
     const isFull = status === INSUFFICIENT_STORAGE || isAtQuota;
     return isFull ? new TargetFull(message, error) : new CaskError("STORAGE_FAILED", message, error);
   }
-}
-
-/**
- * Rejects a truncated page that does not say where the listing continues. Taking it for the last one would hide
- * snapshots, and pruning deletes the contents to which no listed snapshot refers.
- */
-function checkedPage(page: ListObjectsV2CommandOutput, usedToken: string | undefined): ListObjectsV2CommandOutput {
-  const { IsTruncated: isTruncated, NextContinuationToken: token } = page;
-  if (isTruncated && !token) throw new BadAnswer("a listing is incomplete, and does not say where it continues");
-  if (token && token === usedToken) throw new BadAnswer("the server repeats a page of a listing");
-  return page;
 }
 
 /** A failed multipart upload loses all parts that it has sent, so it waits for a temporary fault to pass. */

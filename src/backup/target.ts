@@ -22,10 +22,12 @@ export interface Target {
   get(path: string): Promise<AsyncIterable<Uint8Array> | null>;
   /**
    * Returns the paths of all files in a folder and below, in any order. It may leave out those that sort up to `after`.
+   * `onArchived` gets those of them that the provider has moved to an archive, from which `get` can't read.
    */
-  list(folder: string, after?: string): AsyncIterable<string>;
+  list(folder: string, after?: string, onArchived?: (path: string) => void): AsyncIterable<string>;
   /** Also resolves if there is no such file. */
   delete(path: string): Promise<void>;
+  /** An archived content counts as missing. */
   exists(path: string): Promise<boolean>;
 }
 

@@ -45,14 +45,18 @@ export class EncryptedTarget implements Target {
     return chunks && decrypted(key, path, chunks);
   }
 
-  async *list(folder: string, after?: string): AsyncGenerator<string> {
+  async *list(folder: string, after?: string, onArchived?: (path: string) => void): AsyncGenerator<string> {
     // This listing is the only request of a round that has nothing to save.
     if (folder === SNAPSHOTS && this.inUse) await this.assertKeyFileIs(this.inUse.keyFile);
     const key = await this.keyForReading();
     if (!key) return;
     // Encrypted names sort differently, so all contents are listed.
     const isOfContents = folder.startsWith(CONTENTS);
-    const storedPaths = isOfContents ? this.stored.list(CONTENTS) : this.stored.list(folder, after);
+    const noteArchived = (storedPath: string) => {
+      const path = key.pathOf(storedPath);
+      if (path?.startsWith(folder)) onArchived?.(path);
+    };
+    const storedPaths = isOfContents ? this.stored.list(CONTENTS, undefined, noteArchived) : this.stored.list(folder, after, noteArchived);
     for await (const storedPath of storedPaths) {
       const path = key.pathOf(storedPath);
       if (path?.startsWith(folder)) yield path;

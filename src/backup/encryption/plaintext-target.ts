@@ -28,9 +28,9 @@ export class PlaintextTarget implements Target {
   }
 
   /** Each listing is checked again, because another process may have given an empty target its key meanwhile. */
-  async *list(folder: string, after?: string): AsyncGenerator<string> {
+  async *list(folder: string, after?: string, onArchived?: (path: string) => void): AsyncGenerator<string> {
     await this.checkOnce();
-    for await (const path of this.stored.list(folder, after)) {
+    for await (const path of this.stored.list(folder, after, onArchived)) {
       this.check(path);
       yield path;
     }

@@ -12,14 +12,17 @@ import {
 } from "@aws-sdk/client-s3";
 import { S3_COMPLETE_MS, S3_PAGE_MAX_COUNT } from "../../core/limits.ts";
 import type { Generation, Stat } from "../backend.ts";
-import { contentMd5Of, type S3Connection } from "./client.ts";
+import { contentMd5Of, type S3Connection, type SendOptions } from "./client.ts";
 import { BadAnswer, hasStatus, saysNoSuchKey } from "./errors.ts";
 
 /** Metadata with the expected length and a unique id of the PUT. */
 export const PUT_TAG = "cask-put";
 
 /** A listing fails after so many empty pages in a row. At 1,000 delete markers a page, these are ten million. */
-export const EMPTY_PAGES_MAX_COUNT = 10_000;
+const EMPTY_PAGES_MAX_COUNT = 10_000;
+
+/** A GET of an object in these storage classes fails until somebody has restored it from the archive. */
+const ARCHIVE_CLASSES: readonly unknown[] = ["GLACIER", "DEEP_ARCHIVE"];
 
 export interface S3Stat extends Stat {
   readonly etag: string;
@@ -29,6 +32,7 @@ export interface S3Stat extends Stat {
   readonly putTag: string | undefined;
   /** The object's version id, if the bucket is versioned. */
   readonly versionId: string | undefined;
+  readonly isArchived: boolean;
 }
 
 export interface OpenedObject {
@@ -44,6 +48,15 @@ export interface ByteSpan {
 export interface ListedObject {
   readonly name: string;
   readonly sizeBytes: number;
+  readonly isArchived: boolean;
+}
+
+export interface PageQuery {
+  readonly after?: string | undefined;
+  readonly maxCount?: number;
+  /** That of the page before. */
+  readonly token?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface ListedPage {
@@ -70,7 +83,10 @@ export class WrongLength extends BadAnswer {
   }
 }
 
-/** Requests for single objects. Null: S3 reported the object as absent. */
+/**
+ * The requests of the S3 backend and of backups, apart from streamed uploads. Status 200 alone proves nothing, so each
+ * response is checked. Null: S3 reported the object as absent.
+ */
 export class S3Objects {
   private readonly connection: S3Connection;
 
@@ -79,18 +95,25 @@ export class S3Objects {
   }
 
   async head(name: string): Promise<S3Stat | null> {
+    const stat = await this.tryHead(name);
+    if (stat) return stat;
+    // a HEAD response has no body, so a missing object looks like a missing bucket
+    const opened = await this.open(name, { start: 0, end: 0 });
+    opened?.body.destroy();
+    return opened && this.head(name); // it was created in between
+  }
+
+  /** Saves the second request of `head`, so null may also mean that the bucket is missing. */
+  async tryHead(name: string): Promise<S3Stat | null> {
     const input = { Bucket: this.connection.bucket, Key: name };
     try {
       return await this.connection.send({ kind: "look" }, async (client, abortSignal) =>
         statOf(name, await client.send(new HeadObjectCommand(input), { abortSignal })),
       );
     } catch (error) {
-      if (!hasStatus(error, 404)) throw error;
+      if (hasStatus(error, 404)) return null;
+      throw error;
     }
-    // a HEAD response has no body, so a missing object looks like a missing bucket
-    const opened = await this.open(name, { start: 0, end: 0 });
-    opened?.body.destroy();
-    return opened && this.head(name); // it was created in between
   }
 
   /** Like `head`, but returns a damaged object too, if its length is wrong repeatedly. */
@@ -147,15 +170,16 @@ export class S3Objects {
   async copy(from: string, to: string, etag: string): Promise<void> {
     const source = [this.connection.bucket, ...from.split("/")].map(encodeURIComponent).join("/");
     const input = { Bucket: this.connection.bucket, Key: to, CopySource: source, CopySourceIfMatch: etag };
-    await this.connection.send({ kind: "write", attemptMs: S3_COMPLETE_MS }, (client, abortSignal) =>
-      client.send(new CopyObjectCommand(input), { abortSignal }),
-    );
+    await this.connection.send({ kind: "write", attemptMs: S3_COMPLETE_MS }, async (client, abortSignal) => {
+      const { CopyObjectResult: result } = await client.send(new CopyObjectCommand(input), { abortSignal });
+      if (!result?.ETag) throw new BadAnswer(`no ETag in the response to the copy of ${from}`);
+    });
   }
 
-  /** Sends one request. The caller must handle an unknown outcome. */
-  async remove(name: string, etag: string | undefined): Promise<void> {
+  /** By default, it sends one request, and the caller must handle an unknown outcome. */
+  async remove(name: string, etag: string | undefined, attempts: SendOptions["attempts"] = 1): Promise<void> {
     const input = { Bucket: this.connection.bucket, Key: name, ...(etag === undefined ? {} : { IfMatch: etag }) };
-    await this.connection.send({ kind: "delete", attempts: 1 }, (client, abortSignal) =>
+    await this.connection.send({ kind: "delete", attempts }, (client, abortSignal) =>
       client.send(new DeleteObjectCommand(input), { abortSignal }),
     );
   }
@@ -169,16 +193,8 @@ export class S3Objects {
       .catch(() => undefined);
   }
 
-  /**
-   * Returns one page of the objects below a prefix with names after `after`, in order. `token` is that of the page
-   * before.
-   */
-  async list(
-    prefix: string,
-    after: string | undefined,
-    maxCount = S3_PAGE_MAX_COUNT,
-    token?: string,
-  ): Promise<ListedPage> {
+  /** Returns one page of the objects below a prefix with names after `after`, in order. */
+  async list(prefix: string, { after, maxCount = S3_PAGE_MAX_COUNT, token, signal }: PageQuery): Promise<ListedPage> {
     const input = {
       Bucket: this.connection.bucket,
       Prefix: prefix,
@@ -186,7 +202,7 @@ export class S3Objects {
       ...(after === undefined ? {} : { StartAfter: after }),
       ...(token === undefined ? {} : { ContinuationToken: token }),
     };
-    return this.connection.send({ kind: "list" }, async (client, abortSignal) =>
+    return this.connection.send({ kind: "list", signal }, async (client, abortSignal) =>
       pageOf(prefix, after, await client.send(new ListObjectsV2Command(input), { abortSignal })),
     );
   }
@@ -196,13 +212,13 @@ export class S3Objects {
    * may end a page before it has found any object, as in a long run of delete markers. Starting after the same name
    * would then return the same empty page forever, so its token is followed, and at once.
    */
-  async *listAll(prefix: string, after?: string): AsyncGenerator<ListedObject> {
+  async *listAll(prefix: string, after?: string, signal?: AbortSignal): AsyncGenerator<ListedObject> {
     let last = after;
     let token: string | undefined;
     let emptyCount = 0;
     let more = true;
     while (more) {
-      const page = await this.list(prefix, last, S3_PAGE_MAX_COUNT, token);
+      const page = await this.list(prefix, { after: last, token, signal });
       emptyCount = page.token === undefined ? 0 : emptyCount + 1;
       if (emptyCount > EMPTY_PAGES_MAX_COUNT || (token !== undefined && page.token === token)) {
         throw new BadAnswer(`the listing of ${prefix} does not advance: S3 returns only empty pages`);
@@ -234,7 +250,9 @@ function makeStat(
   const putTag = metadata?.[PUT_TAG];
   const modifiedMs = modified?.getTime() ?? 0;
   const generation = `${etag} ${sizeBytes} ${modifiedMs} ${putTag ?? ""}` as Generation;
-  const stat = { sizeBytes, generation, etag, modifiedMs, putTag, versionId };
+  // The archive tiers of Intelligent-Tiering have no storage class of their own.
+  const isArchived = ARCHIVE_CLASSES.includes(answer.StorageClass) || ("ArchiveStatus" in answer && !!answer.ArchiveStatus);
+  const stat = { sizeBytes, generation, etag, modifiedMs, putTag, versionId, isArchived };
   const putBytes = Number.parseInt(putTag ?? "", 10);
   if (Number.isFinite(putBytes) && putBytes !== sizeBytes) throw new WrongLength(name, stat);
   return stat;
@@ -264,9 +282,9 @@ function pageOf(prefix: string, after: string | undefined, answer: ListObjectsV2
   const { Contents: contents = [], IsTruncated: more, KeyCount: count, NextContinuationToken: token } = answer;
   // Following the token of a page that has lost its objects would skip them, so the page must say that it has none.
   if (more && contents.length === 0 && count === 0 && token) return { objects: [], more, token };
-  const objects = contents.map(({ Key: name = "", Size: sizeBytes = 0 }) => ({ name, sizeBytes }));
+  const objects = contents.map(({ Key: name = "", Size: sizeBytes = 0, StorageClass: storageClass }) => ({ name, sizeBytes, isArchived: ARCHIVE_CLASSES.includes(storageClass) }));
   const names = [after ?? "", ...objects.map(({ name }) => name)];
-  const inOrder = names.every((name, i) => i === 0 || name > (names[i - 1] as string));
+  const inOrder = names.every((name, i) => i === 0 || sortsAfter(name, names[i - 1] as string));
   if (more === undefined || (count !== undefined && count !== objects.length) || (more && objects.length === 0)) {
     throw new BadAnswer(`a page of the listing of ${prefix} is incomplete`);
   }
@@ -274,4 +292,9 @@ function pageOf(prefix: string, after: string | undefined, answer: ListObjectsV2
     throw new BadAnswer(`the listing of ${prefix} is unordered or contains other names`);
   }
   return { objects, more };
+}
+
+/** S3 sorts by UTF-8 bytes. That matters for the files of other programs in a backup's bucket. */
+function sortsAfter(name: string, other: string): boolean {
+  return Buffer.compare(Buffer.from(name), Buffer.from(other)) > 0;
 }

@@ -359,7 +359,7 @@ async function removeUnfinishedUploads(
 /** The first request shows whether the settings are correct. */
 async function reach(objects: S3Objects, layout: S3Layout, { bucket }: S3Connection): Promise<void> {
   try {
-    await objects.list(layout.all, undefined, 1);
+    await objects.list(layout.all, { maxCount: 1 });
   } catch (error) {
     const advice =
       "check CASK_S3_BUCKET, CASK_S3_ENDPOINT, CASK_S3_REGION, CASK_S3_FORCE_PATH_STYLE and the " +

@@ -4,6 +4,7 @@ import { Readable } from "node:stream";
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
+  CreateMultipartUploadCommand,
   PutObjectCommand,
   type PutObjectCommandInput,
   type S3Client,
@@ -11,8 +12,10 @@ import {
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import type { Clock } from "../../core/async/clock.ts";
+import { fieldsOf } from "../../core/errors.ts";
 import { S3_COMPLETE_MS } from "../../core/limits.ts";
 import { contentMd5Of, type S3Connection, type SendOptions } from "./client.ts";
+import { BadAnswer } from "./errors.ts";
 
 /** Each concurrent part of an upload is held in memory. */
 const PARTS_CONCURRENCY = 2;
@@ -39,7 +42,7 @@ export async function uploadStream(connection: S3Connection, upload: StreamedUpl
     }
     const options = { ...sendOptionsFor(command), ...upload.prepare?.(command) };
     try {
-      return await connection.send(options, (client, abortSignal) => client.send(command, { abortSignal }));
+      return await connection.send(options, async (client, abortSignal) => checkedAnswer(command, await client.send(command, { abortSignal })));
     } catch (error) {
       failure.abort(error);
       throw error;
@@ -57,6 +60,18 @@ export async function uploadStream(connection: S3Connection, upload: StreamedUpl
   } finally {
     body.destroy();
   }
+}
+
+/**
+ * S3 sends the status 200 of a completion before it knows the outcome, and a proxy may send it with a page of its own.
+ * The SDK takes most such bodies for an empty result.
+ */
+function checkedAnswer(command: S3Command, answer: object): object {
+  if (command instanceof AbortMultipartUploadCommand) return answer;
+  const proof = command instanceof CreateMultipartUploadCommand ? "UploadId" : "ETag";
+  if (fieldsOf(answer)[proof]) return answer;
+  const { Key: name } = command.input as { readonly Key?: string };
+  throw new BadAnswer(`no ${proof} in the response to the upload of ${name}`);
 }
 
 function sendOptionsFor(command: S3Command): SendOptions {
