@@ -34,6 +34,8 @@ export interface Uploader extends Caller {
   readonly signal: AbortSignal;
   /** The server-side encryption that the request asks for. */
   readonly requested?: ObjectBody["requested"];
+  /** The customer-provided key of the source of a copy. */
+  readonly sourceKey?: Cipher | undefined;
 }
 
 export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: ObjectLocation): boolean {
@@ -44,17 +46,23 @@ export function onlyAdds(uploader: Omit<Uploader, "signal">, { bucket, name }: O
 export async function putAs(uploader: Uploader, object: NewObject & ObjectLocation, body: ObjectBody): Promise<Stored> {
   const { context, signal } = uploader;
   if (!onlyAdds(uploader, object)) return context.objects.put(object, body, signal);
-  const hash = createHash("sha1");
+  const hash = createHash("sha256");
+  let sizeBytes = 0;
+  const observe = (bytes: Uint8Array) => {
+    hash.update(bytes);
+    sizeBytes += bytes.length;
+  };
   let digests: BodyDigests | undefined;
   const complete = async () => {
     digests = await body.complete();
     await checkHarmless(context.objects, object); // the settings may have changed during a slow upload
     return digests;
   };
-  const hashed = { ...body, ...observed(body, (bytes) => hash.update(bytes)), complete };
+  const hashed = { ...body, ...observed(body, observe), complete };
   const { version, isNew } = await add(uploader, object, {
     store: (expected) => context.objects.put({ ...object, expected }, hashed, signal),
-    isEqual: async (existing) => hash.digest("hex") === (await sha1Of(uploader, [existing])),
+    isEqual: async (existing) =>
+      existing.sizeBytes === sizeBytes && hash.digest("hex") === (await sha256Of(uploader, [existing])),
   });
   // Clients compare the ETag and checksums with their own, but the existing object may use other algorithms.
   const etag = hasCustomerKey(version) && { etag: etagOf(version) }; // not the MD5 with SSE-C
@@ -69,7 +77,10 @@ export async function copyAs(
   store: (expected: Expected | undefined) => Promise<Stored>,
 ): Promise<Stored> {
   if (!onlyAdds(uploader, to)) return store(to.expected);
-  return add(uploader, to, { store, isEqual: (existing) => hasContent(uploader, existing, [source]) });
+  return add(uploader, to, {
+    store,
+    isEqual: (existing) => hasContent(uploader, existing, [source], uploader.sourceKey),
+  });
 }
 
 /** Like `MultipartUploads.complete`, but an add-only access key cannot overwrite an object. */
@@ -179,23 +190,21 @@ async function hasContent(
   uploader: Uploader,
   object: ObjectVersion,
   pieces: readonly ObjectVersion[],
+  keyOfPieces?: Cipher,
 ): Promise<boolean> {
   if (object.sizeBytes !== pieces.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)) return false;
-  // Comparing multipart ETags avoids reading a large object twice.
-  const ofParts = createHash("md5").update(pieces.map(etagOf).join(""), "hex").digest("hex");
-  if (etagOf(object) === `${ofParts}-${pieces.length}`) return true;
-  return (await sha1Of(uploader, [object])) === (await sha1Of(uploader, pieces));
+  return (await sha256Of(uploader, [object])) === (await sha256Of(uploader, pieces, keyOfPieces));
 }
 
-/** The SHA-1 of the concatenated pieces. Multipart objects have no stored SHA-1, so they must be read. */
-async function sha1Of({ context, signal, requested }: Uploader, pieces: readonly ObjectVersion[]): Promise<string> {
-  const known = pieces.length === 1 && pieces[0]?.details.sha1;
-  if (known) return known;
-  const hash = createHash("sha1");
+/** Reads the concatenated pieces, because their stored SHA-1 and MD5 may be those of other bytes too. */
+async function sha256Of(
+  { context, signal, requested }: Uploader,
+  pieces: readonly ObjectVersion[],
+  customerKey = requested as Cipher,
+): Promise<string> {
+  const hash = createHash("sha256");
   for (const piece of pieces) {
-    const opened = await context.objects
-      .content(piece, hasCustomerKey(piece) ? (requested as Cipher) : undefined)
-      .open(signal);
+    const opened = await context.objects.content(piece, hasCustomerKey(piece) ? customerKey : undefined).open(signal);
     try {
       for await (const chunk of copiesOf(chunksOf(opened))) hash.update(chunk);
     } finally {

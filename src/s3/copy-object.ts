@@ -189,7 +189,12 @@ async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> 
   const { headers, tags, edits } = object;
   const asking = uploaderOf(exchange);
   const hasMasterKey = source.details.encryption && !hasCustomerKey(source);
-  const uploader = { ...asking, requested: asking.requested ?? (hasMasterKey ? ("master" as const) : undefined) };
+  const sourceKey = customerKeyIn(exchange, SOURCE_KEY_HEADERS);
+  const uploader = {
+    ...asking,
+    sourceKey,
+    requested: asking.requested ?? (hasMasterKey ? ("master" as const) : undefined),
+  };
   // An add-only access key may get an existing object with identical content instead.
   const confirm = (id: string) => {
     confirmEncryption(
@@ -204,7 +209,7 @@ async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> 
   };
   const copy = async (expected: typeof object.expected) => {
     const { signal, requested } = uploader;
-    const opened = await context.objects.content(source, customerKeyIn(exchange, SOURCE_KEY_HEADERS)).open(signal);
+    const opened = await context.objects.content(source, sourceKey).open(signal);
     return context.objects.writeOpened({ ...object, expected, onBegin }, opened, {
       signal,
       requested,

@@ -1,6 +1,7 @@
 import { createHmac } from "node:crypto";
 import { SIGNED_PARAMETERS } from "../../src/s3/auth/signature-v2.ts";
 import { OPERATIONS } from "../../src/s3/operations.ts";
+import { TWINS } from "../support/backup/twins.ts";
 import { beginUpload, nodeWithKeys, textsIn } from "../support/s3/node-with-keys.ts";
 import { sendSigned } from "../support/s3/signed-request.ts";
 
@@ -34,6 +35,21 @@ test("an add-only access key disturbs no upload of others, relies on no expiring
   await setVersioning(bucket, "Suspended");
   answers.push(await adder.s3(`PUT /${bucket}/k`, "junk"));
   expect(answers.map(({ status }) => status)).toEqual([403, 403, 200, 201, 200, 403, 403]);
+});
+
+test("an add-only access key is not told that it has stored other bytes with the SHA-1 of the object", async () => {
+  const [good, bad] = TWINS;
+  const bucket = await newBucket();
+  const adder = await newKey(`${bucket}:add`);
+  await s3(`PUT /${bucket}/good`, good);
+  await s3(`PUT /${bucket}/bad`, bad);
+  const put = async (bytes: Buffer) => (await adder.s3(`PUT /${bucket}/good`, bytes)).status;
+  expect([await put(good), await put(bad)]).toEqual([200, 403]);
+
+  const copier = await newKey(`${bucket}/bad:read ${bucket}/good:read ${bucket}/copy:add`);
+  const copy = async (from: string) =>
+    (await copier.s3(`PUT /${bucket}/copy`, "", { "x-amz-copy-source": `/${bucket}/${from}` })).status;
+  expect([await copy("good"), await copy("good"), await copy("bad")]).toEqual([200, 200, 403]);
 });
 
 test("anonymous brings back no deleted object, and a cache space's access key sets nothing", async () => {

@@ -2,7 +2,7 @@ import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { type Answered, sendRaw, sendSigned } from "./signed-request.ts";
 
 /** `line`: the method and the path, such as "GET /docs/a". */
-export type Send = (line: string, body?: string, headers?: Record<string, string>) => Promise<Answered>;
+export type Send = (line: string, body?: string | Buffer, headers?: Record<string, string>) => Promise<Answered>;
 
 export interface KeyClient {
   readonly s3: Send;
