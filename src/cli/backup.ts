@@ -117,8 +117,7 @@ async function saveAndRemove(
   await terminal.result(result, lines.join("\n"));
   const isPartial = problems > 0 || unverified !== undefined;
   if (isPartial) process.exitCode = 1;
-  if (rules && isPartial)
-    terminal.note("old snapshots stay, because they may have what this one lacks");
+  if (rules && isPartial) terminal.note("old snapshots stay, because they may have what this one lacks");
   else if (rules) {
     await removeSnapshots(terminal, () =>
       removeOld(target, rules, { after: snapshot, clock, signal, ...notesTo(terminal) }),

@@ -4,7 +4,7 @@ import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatAge, formatBytes, formatCount, formatDue, formatSeconds } from "../core/format.ts";
 import { parseDuration } from "../core/quantities.ts";
 import { lacks } from "../peer/capabilities.ts";
-import { describeEncryption, describeUnsent } from "../protocol/continuous-backup.ts";
+import { describeDevice, describeEncryption, describeUnsent } from "../protocol/continuous-backup.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { ClusterSpace, ListedNode, NodeStatus, StatusOfAll } from "../protocol/status.ts";
 import { type Terminal, table } from "./terminal.ts";
@@ -66,7 +66,7 @@ function describeBackup({ continuous_backup: backup, last_backup: last }: Status
   const until = (time: string | null, lagSeconds: number) =>
     time === null ? "not complete yet" : `saved until ${time} (${formatSeconds(lagSeconds)} ago)`;
   return [
-    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}${unsent ? `, ${unsent}` : ""}, ${describeEncryption(backup)}`,
+    `backup to ${backup.target}: ${until(backup.saved_until, backup.lag_seconds)}${describeDevice(backup)}${unsent ? `, ${unsent}` : ""}, ${describeEncryption(backup)}`,
     `backup of blobs stored by hash: ${until(backup.blobs_saved_until, backup.blobs_lag_seconds)}`,
   ];
 }

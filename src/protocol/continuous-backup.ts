@@ -77,6 +77,8 @@ export interface ContinuousBackupStatus {
   readonly overdue: boolean;
   /** Only present while the cluster has shrunk, its disks were rolled back, or a second writer is reported. */
   readonly shrunk?: true;
+  /** Only present if the target is a folder that was on the device of this node's data at its start. */
+  readonly same_device?: true;
   readonly error: string | null;
 }
 
@@ -85,6 +87,11 @@ export function describeUnsent({ unsent_bytes: bytes, unsent_blobs: blobs }: Con
   // The size of a blob is unknown until its transfer begins.
   if (blobs > 0) return `${formatCount(blobs, "blob")} left to send`;
   return bytes > 0 ? `up to ${formatBytes(bytes)} left to send` : null;
+}
+
+/** Follows "saved until", which must not read as if the data would survive the failure of its disk. */
+export function describeDevice({ same_device: isSame }: ContinuousBackupStatus): string {
+  return isSame ? ", but only on the same device as the data" : "";
 }
 
 /** Says it in each case, because a shell or Compose can turn a mistyped password into an empty one without an error. */

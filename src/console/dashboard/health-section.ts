@@ -1,6 +1,6 @@
 import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import { describeEncryption, describeUnsent } from "../../protocol/continuous-backup.ts";
+import { describeDevice, describeEncryption, describeUnsent } from "../../protocol/continuous-backup.ts";
 import { assessHealth, type ClusterNotice } from "../../serving/status/health/health.ts";
 import type { ClusterSnapshot } from "../../serving/status/snapshot.ts";
 import { isFetchingMetadata, isOnlyNode, type Status } from "../../serving/status/status.ts";
@@ -83,7 +83,7 @@ function lastBackup(status: Status): { value: string; more: Html | string } {
   const backlog = unsent ? `; ${unsent}` : "";
   if (continuous?.saved_until) {
     const blobs = continuous.blobs_saved_until ? `${formatSeconds(continuous.blobs_lag_seconds)} ago` : "not yet";
-    const more = html`saved until ${time(continuous.saved_until, "minutes")}; blobs by hash: ${blobs}${backlog}; ${describeEncryption(continuous)}`;
+    const more = html`saved until ${time(continuous.saved_until, "minutes")}${describeDevice(continuous)}; blobs by hash: ${blobs}${backlog}; ${describeEncryption(continuous)}`;
     return { value: `${formatSeconds(continuous.lag_seconds)} ago`, more };
   }
   if (continuous)

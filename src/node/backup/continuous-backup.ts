@@ -37,7 +37,10 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
     return { status, encryptedBackup, workers: [], stop: async () => undefined };
   }
 
-  void warnOfSameDevice(parts, setting.target);
+  let sharesDevice = false;
+  void checkDevice(parts, setting.target).then((isSame) => {
+    sharesDevice = isSame;
+  });
   const handlerFor = async (token: string) => {
     const { backupSourceHandler } = await import("../../api/backup-source.ts");
     return backupSourceHandler(contexts(), token);
@@ -71,7 +74,7 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
     log,
   });
   return {
-    status: () => scheduler.status(),
+    status: () => ({ ...scheduler.status(), ...(sharesDevice && { same_device: true }) }),
     encryptedBackup() {
       const { target, runner, encrypted } = scheduler.status();
       const isEncryptedByPeer = encrypted && runner !== config.CASK_BASE_URL;
@@ -85,14 +88,16 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
   };
 }
 
-async function warnOfSameDevice({ config, log }: NodeParts, target: string): Promise<void> {
+/** Returns whether the target is on the device of this node's data, and warns if so. */
+async function checkDevice({ config, log }: NodeParts, target: string): Promise<boolean> {
   const { CASK_BACKEND: backend, CASK_DISK_BACKEND_ROOT: dataFolder } = config;
-  if (backend !== "disk" || target.startsWith("s3://")) return;
-  if (!(await isOnSameDevice(dataFolder, target).catch(() => false))) return;
+  if (backend !== "disk" || target.startsWith("s3://")) return false;
+  if (!(await isOnSameDevice(dataFolder, target).catch(() => false))) return false;
   log.warn(
     {},
     `CASK_BACKUP: ${target} is on the same device as the data in ${dataFolder}, so one failure would destroy both. Mount another disk there, or back up to a bucket`,
   );
+  return true;
 }
 
 /**

@@ -117,7 +117,9 @@ test("the advice after a mass deletion and the loss of all disks brings back obj
   await succeeding(server, "cask key add employee docs && cask key add former-employee docs");
   await untilSaved(server);
   await succeeding(server, `cask backup ${target}`);
-  expect((await inShell(server, "cask status")).output).toMatch(/saved until .*, not encrypted$/m);
+  expect((await inShell(server, "cask status")).output).toMatch(
+    /saved until .*, but only on the same device as the data, not encrypted$/m,
+  );
   for (const name of "abc") await server.send(`DELETE /exports/${name}`);
   await untilSaved(server);
   await server.send("DELETE /docs?policy=");
