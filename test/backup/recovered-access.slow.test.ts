@@ -36,8 +36,8 @@ async function publishObject(name: string): Promise<void> {
 
 const setAcl = (acl: "private" | "public-read") => setSettings({ acl });
 
-async function setSettings(settings: Partial<BucketSettings>): Promise<void> {
-  const line = JSON.stringify({ bucket: "docs", settings: { ...DEFAULTS, ...settings } });
+async function setSettings(settings: Partial<BucketSettings>, bucket = "docs"): Promise<void> {
+  const line = JSON.stringify({ bucket, settings: { ...DEFAULTS, ...settings } });
   await site.cask.requests.json("/backup/", { method: "POST", body: () => new Blob([`${line}\n`]) });
 }
 
@@ -164,7 +164,7 @@ test("says which version readers get if the latest one is damaged in the backup"
   calendar.nowMs += DAY_MS;
   await site.put("docs/a", "latest");
   await site.backUp();
-  target.files.delete(contentPath(hash("sha1", "latest")));
+  target.files.delete(contentPath(hash("sha256", "latest")));
   await site.renew();
 
   for (const restored of [1, 0]) {
@@ -285,4 +285,28 @@ test("the rollback of a prefix closes an overwritten object in a bucket that sta
 
   await site.restore({ snapshot, place: "docs/hr/", rollbackAccess: true });
   expect(await aclsOfObjects()).toEqual({ "hr/a": "private" });
+});
+
+test("a rollback closes the public objects and buckets that the state lacks, within the place that it covers", async () => {
+  site = await new Site(new MemoryTarget(), new Calendar()).renew();
+  await site.put("docs/hr/logo");
+  await publishObject("hr/logo");
+  const { snapshot } = await site.backUp();
+  for (const name of ["copy", "hr/copy"]) {
+    await site.put(`docs/${name}`);
+    await publishObject(name);
+  }
+  await setSettings({ acl: "public-read" }, "loot");
+  const isLootPublic = async () =>
+    (await CurrentSettings.read(requestMetadata(site.cask))).get("loot").acl !== "private";
+
+  await site.restore({ snapshot, rollbackAccess: true, onPlanned: async () => undefined });
+  await site.restore({ snapshot, rollbackAccess: true, place: "docs/hr/" });
+  expect(await aclsOfObjects()).toEqual({ copy: "public-read", "hr/copy": "private", "hr/logo": "public-read" });
+  expect(await isLootPublic()).toBe(true);
+
+  await site.restore({ snapshot, rollbackAccess: true });
+  expect(await aclsOfObjects()).toEqual({ copy: "private", "hr/copy": "private", "hr/logo": "public-read" });
+  expect(await isLootPublic()).toBe(false);
+  expect(site.notes).toContain("docs: public objects that are not in the snapshot, such as copy, become private");
 });

@@ -1,6 +1,6 @@
 /** Restores the settings of buckets, and says where a bucket ends up with other ones than the state has. */
 
-import { accessSettingsOf, haveSameAccess } from "../../buckets/restrictions.ts";
+import { accessSettingsOf, haveSameAccess, strictest } from "../../buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS, isPublicBucket } from "../../buckets/settings.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import type { SavedBucket } from "../lines.ts";
@@ -54,12 +54,15 @@ export class BucketRestore {
     guard.add(bucket, binding, cluster.get(bucket));
   }
 
-  /** A rollback deletes no bucket, so it names the public ones that the state lacks. */
-  noteAddedPublicBuckets(saved: SavedAccess): void {
+  /** A rollback deletes no bucket, but takes the public access from those that the state lacks. */
+  async closeAddedBuckets(saved: SavedAccess): Promise<void> {
+    const { run } = this;
     const { cluster } = this.states;
     for (const bucket of cluster.bucketNames()) {
-      if (saved.buckets.has(bucket) || !isPublicBucket(cluster.get(bucket), bucket)) continue;
-      this.run.note(`the bucket ${bucket} is not in the snapshot, and stays public`);
+      const present = cluster.get(bucket);
+      if (saved.buckets.has(bucket) || !isPublicBucket(present, bucket)) continue;
+      await this.store(bucket, { ...present, ...strictest(bucket, present, DEFAULTS) });
+      run.note(`the bucket ${bucket} is not in the snapshot, and ${run.isDry ? "would become" : "becomes"} private`);
     }
   }
 

@@ -12,6 +12,7 @@ import type { KeyTable } from "../../storage/key-table.ts";
 import type { Saved, SavedBucket } from "../lines.ts";
 import { weightOfSize } from "../transfer-weight.ts";
 import { AccessGuard } from "./access-guard.ts";
+import { closingSteps } from "./added-access.ts";
 import { BlobRestore } from "./blob-restore.ts";
 import { BucketRestore } from "./bucket-restore.ts";
 import { IamRestore } from "./iam-restore.ts";
@@ -36,7 +37,7 @@ interface Parts {
   readonly blobs: BlobRestore;
 }
 
-/** The lines must be readable twice. The outcomes are counted in `run`. */
+/** The lines must be readable repeatedly. The outcomes are counted in `run`. */
 export async function restoreLines(run: RestoreRun, lines: AsyncIterable<Saved>, sources: RestoreSources) {
   const { place, rollbackAccess } = run.options;
   const saved = await readSavedAccess(lines);
@@ -47,8 +48,12 @@ export async function restoreLines(run: RestoreRun, lines: AsyncIterable<Saved>,
     blobs: new BlobRestore(run, sources.presentBlobs, sources.lost.blobs),
   };
   if (!place) await (rollbackAccess ? new IamRollback(run, states) : new IamRestore(run, states)).restoreAll();
+  if (rollbackAccess) {
+    if (!place) await parts.buckets.closeAddedBuckets(saved);
+    const isSelected = (path: string) => isInPlace(path, run.options);
+    await runSteps(run, closingSteps(run, { lines, metadata: sources.metadata, isSelected }));
+  }
   await runSteps(run, stepsFor(lines, parts, run.options));
-  if (!place && rollbackAccess) parts.buckets.noteAddedPublicBuckets(saved);
   if (place !== undefined) return;
   parts.objects.reportUnsavedLosses();
   parts.blobs.reportUnsavedLosses();
@@ -67,23 +72,29 @@ async function runSteps(run: RestoreRun, steps: AsyncIterable<Step>): Promise<vo
 async function* stepsFor(
   lines: AsyncIterable<Saved>,
   { buckets, objects, blobs }: Parts,
-  { place = "", exact }: RestoreOptions,
+  options: RestoreOptions,
 ): AsyncGenerator<Step> {
-  const prefix = place === "" || place.includes("/") ? place : `${place}/`;
-  const isSelected = (path: string) => (exact ? path === place : path.startsWith(prefix));
+  const { place = "" } = options;
   let enclosing: SavedBucket | undefined;
   for await (const saved of groupedByObject(lines)) {
     if (saved.kind === "blob" && place === "") yield blobs.stepFor(saved.blob);
     if (saved.kind === "bucket") {
-      if (isSelected(`${saved.bucket}/`)) await buckets.restore(saved);
-      else if (prefix.startsWith(`${saved.bucket}/`)) enclosing = saved;
+      if (isInPlace(`${saved.bucket}/`, options)) await buckets.restore(saved);
+      else if (place.startsWith(`${saved.bucket}/`)) enclosing = saved;
     }
     if (saved.kind !== "current" && saved.kind !== "history") continue;
     const { bucket, name } = saved.kind === "history" ? saved : saved.file;
-    if (!isSelected(`${bucket}/${name}`)) continue;
+    if (!isInPlace(`${bucket}/${name}`, options)) continue;
     // The restore of a prefix needs its bucket's restrictions, but only once an object is found under it.
     if (enclosing) await buckets.restore(enclosing, { isPartial: true });
     enclosing = undefined;
     yield await objects.stepFor(saved);
   }
+}
+
+/** Whether the restore covers `bucket/key`. With an empty key, whether it covers the whole bucket. */
+function isInPlace(path: string, { place = "", exact }: RestoreOptions): boolean {
+  if (exact) return path === place;
+  const prefix = place === "" || place.includes("/") ? place : `${place}/`;
+  return path.startsWith(prefix);
 }
