@@ -3,14 +3,19 @@ import { ClusterLists } from "../../src/backup/cluster-lists.ts";
 import { Contents } from "../../src/backup/contents.ts";
 import { listSnapshots } from "../../src/backup/snapshot.ts";
 import { listBackup } from "../../src/backup/snapshots/list.ts";
+import { runBackup } from "../../src/cli/backup.ts";
+import type { Terminal } from "../../src/cli/terminal.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { KeyTable } from "../../src/storage/key-table.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { Calendar, DAY_MS, HOUR_MS, Site } from "../support/backup/site.ts";
 import { stub } from "../support/fakes/stub.ts";
+import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const REASON = "two nodes are down";
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
 
 test.each([
   ["uses the reachable blobs if nodes stay down", 4, [[REASON]]],
@@ -52,13 +57,35 @@ describe("a partial snapshot", () => {
     return (await site.backUp(keep, more)).snapshot;
   }
 
-  const backUpPartly: typeof backUp = (...args) => {
+  function loseContactOnce(): void {
     jest.spyOn(ClusterLists.prototype, "blobs").mockImplementationOnce(async (onUnverified) => {
       onUnverified?.(REASON);
       return new KeyTable();
     });
+  }
+
+  const backUpPartly: typeof backUp = (...args) => {
+    loseContactOnce();
     return backUp(...args);
   };
+
+  test("makes the command exit with 1", async () => {
+    const terminal = stub<Terminal>({
+      note: jest.fn(),
+      result: jest.fn(),
+      progress: (_label: string, _bytes: null, work: (onProgress: () => void) => unknown) => work(jest.fn()),
+    });
+    const exitCodeOfBackup = async () => {
+      process.exitCode = 0;
+      await runBackup(site.cask, terminal, await folders.make(), { rate: "1000" });
+      const { exitCode } = process;
+      process.exitCode = 0;
+      return exitCode;
+    };
+    expect(await exitCodeOfBackup()).toBe(0);
+    loseContactOnce();
+    expect(await exitCodeOfBackup()).toBe(1);
+  });
 
   test("is restored with a note", async () => {
     const name = await backUpPartly(0);
@@ -75,14 +102,14 @@ describe("a partial snapshot", () => {
     expect(site.notes.join()).toContain("--accept-loss was ignored");
   });
 
-  test("takes no period from a complete one, and is pruned in its turn", async () => {
+  test("is not kept in place of a complete snapshot of its day, and is pruned like any other", async () => {
     const complete = await backUp(0);
     await backUpPartly(HOUR_MS);
     const later = [await backUpPartly(DAY_MS), await backUp(5 * DAY_MS), await backUp(DAY_MS, "3d")];
     expect(await listSnapshots(target)).toEqual([complete, ...later]);
   });
 
-  test("hides no loss, and stays with the complete one after it", async () => {
+  test("does not hide a loss from the next snapshot, and is kept with the snapshots before that loss", async () => {
     const complete = await backUp(0);
     await Promise.all([lose("ab"), site.put("logs/f"), site.put("logs/g")]);
     const partial = await backUpPartly(DAY_MS);

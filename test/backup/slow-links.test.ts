@@ -15,6 +15,7 @@ import { isPending, streamOf, stub } from "../support/fakes/stub.ts";
 import { IDLE } from "../support/fakes/unwired.ts";
 
 const PIECE_BYTES = 65_536;
+const LAST_PAGE = "<IsTruncated>false</IsTruncated><Contents><Key>a</Key></Contents>";
 
 let statusFor: (request: IncomingMessage) => number;
 let sendBody: (request: IncomingMessage, response: ServerResponse) => unknown;
@@ -38,7 +39,7 @@ afterEach(() => jest.restoreAllMocks());
 afterAll(() => server.close().closeAllConnections());
 
 function sendAtOnce(request: IncomingMessage, response: ServerResponse): void {
-  response.end(request.method === "POST" ? "<Result><UploadId>1</UploadId></Result>" : "");
+  response.end(request.method === "POST" ? "<Result><UploadId>1</UploadId><ETag>1</ETag></Result>" : "");
 }
 
 /** Lets the responses to these requests send 20 spaces, each followed by a pause, before their XML. */
@@ -57,7 +58,7 @@ function trickle(requestLine: RegExp, clock: ManualClock, pauseMs: number): void
       await received.promise;
       await clock.advance(pauseMs);
     }
-    response.end("<Result><Contents><Key>a</Key></Contents></Result>");
+    response.end(`<Result><ETag>1</ETag>${LAST_PAGE}</Result>`);
   };
 }
 
@@ -69,7 +70,7 @@ function newTarget(clock = new ManualClock()) {
 
 describe("a backup's listing", () => {
   const truncated = (token: string) =>
-    `<IsTruncated>true</IsTruncated><NextContinuationToken>${token}</NextContinuationToken>`;
+    `<IsTruncated>true</IsTruncated><KeyCount>0</KeyCount><NextContinuationToken>${token}</NextContinuationToken>`;
 
   function listWith(first: string, further: string) {
     sendBody = ({ url = "" }, response) =>
@@ -78,15 +79,15 @@ describe("a backup's listing", () => {
   }
 
   test("continues after an empty page", async () => {
-    expect(await listWith(truncated("t"), "<Contents><Key>a</Key></Contents>")).toEqual(["a"]);
+    expect(await listWith(truncated("t"), LAST_PAGE)).toEqual(["a"]);
   });
 
   test("fails at a truncated page without a token", async () => {
-    await expect(listWith(truncated(""), "")).rejects.toThrow("does not say where it continues");
+    await expect(listWith(truncated(""), "")).rejects.toThrow("is incomplete");
   });
 
   test("fails if the server repeats a token", async () => {
-    await expect(listWith(truncated("t"), truncated("t"))).rejects.toThrow("repeats a page");
+    await expect(listWith(truncated("t"), truncated("t"))).rejects.toThrow("does not advance");
   });
 });
 
@@ -152,7 +153,12 @@ test("a restore continues a download that has been silent for a minute", async (
   const send = jest
     .spyOn(S3Client.prototype, "send")
     .mockResolvedValueOnce({ Body: stalled, ContentLength: 4, ETag: "1" } as never)
-    .mockResolvedValueOnce({ Body: Readable.from([Buffer.from("cd")]) } as never);
+    .mockResolvedValueOnce({
+      Body: Readable.from([Buffer.from("cd")]),
+      ContentRange: "bytes 2-3/4",
+      ContentLength: 2,
+      ETag: "1",
+    } as never);
 
   const download = text((await newTarget(clock).get("a"))!);
   await clock.advance(0);
@@ -161,13 +167,14 @@ test("a restore continues a download that has been silent for a minute", async (
   await clock.advance(1);
 
   expect(await download).toBe("abcd");
-  expect(send.mock.lastCall?.[0].input).toMatchObject({ Range: "bytes=2-", IfMatch: "1" });
+  expect(send.mock.lastCall?.[0].input).toMatchObject({ Range: "bytes=2-3", IfMatch: "1" });
 });
 
 test("a backup repeats a request that was refused for clock skew", async () => {
   jest
     .spyOn(S3Client.prototype, "send")
-    .mockRejectedValueOnce({ $metadata: { httpStatusCode: 403, clockSkewCorrected: true } } as never);
+    .mockRejectedValueOnce({ $metadata: { httpStatusCode: 403, clockSkewCorrected: true } } as never)
+    .mockResolvedValueOnce({ ContentLength: 0, ETag: "1" } as never);
   expect(await newTarget().exists("a")).toBe(true);
 });
 

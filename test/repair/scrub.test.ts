@@ -664,6 +664,17 @@ test("does not save a replica as unreadable once the next pass has read it", asy
 });
 
 describe("the sample of an audit", () => {
+  test("is read from S3 too, where one unreadable replica fails it", async () => {
+    const { scrub, backend, keys } = await setUp(16);
+    const made = scrub({ schedule: S3_SCHEDULE });
+    await made.verifySample(never);
+    expect(new Set(backend.read)).toEqual(new Set(keys));
+    backend.faults.set(keys[0]!, "unopenable");
+    await expect(made.verifySample(never)).rejects.toThrow("lists replicas that it does not deliver");
+    backend.faults.clear();
+    await expect(made.verifySample(never)).resolves.toBeUndefined();
+  });
+
   test.each([
     { count: 1, badCount: 1 },
     { count: 3, badCount: 2 },

@@ -523,10 +523,18 @@ describe("on S3", () => {
     ["copy", (objects) => objects.copy("a", "b", "e")],
     ["remove", (objects) => objects.remove("a", "e")],
     ["removeVersion", (objects) => objects.removeVersion("a", { versionId: "1" })],
-    ["list", (objects) => objects.list("a", undefined)],
+    ["list", (objects) => objects.list("a", {})],
   ])("%s waits for its request, which a timeout can abort", async (_name, request) => {
     const steps = new Steps();
-    const client = steps.slow({ send: { ETag: "e", ContentLength: 0, IsTruncated: false, Body: { on: jest.fn() } } });
+    const client = steps.slow({
+      send: {
+        ETag: "e",
+        CopyObjectResult: { ETag: "e" },
+        ContentLength: 0,
+        IsTruncated: false,
+        Body: { on: jest.fn() },
+      },
+    });
     const send = (_options: unknown, attempt: (...args: unknown[]) => unknown) => attempt(client, signal);
     expect(await steps.of(() => request(new S3Objects(stub({ send }))))).toBe("send");
     expect(steps.args["send"]?.[1]).toEqual({ abortSignal: signal });

@@ -23,7 +23,7 @@ test.each<[object, (objects: S3Objects) => Promise<unknown>]>([
   [{ CopySource: "b/a/x%20y", CopySourceIfMatch: "e" }, (objects) => objects.copy("a/x y", "c", "e")],
   [{ IfMatch: "e" }, (objects) => objects.remove("a", "e")],
   [{ VersionId: "v" }, (objects) => objects.removeVersion("a", { versionId: "v" })],
-  [{ StartAfter: "ab", MaxKeys: 1_000 }, (objects) => objects.list("a", "ab")],
+  [{ StartAfter: "ab", MaxKeys: 1_000 }, (objects) => objects.list("a", { after: "ab" })],
 ])("sends %j with a time limit, and waits for the response", async (input, request) => {
   const { send, objects } = answering({});
   send.mockReturnValue(new Promise(() => undefined));
@@ -47,7 +47,7 @@ test.each([
 
 test.each(["a3 a2", "a2 a2", "a1", "b"])("refuses the names %s in a list after a1", async (names) => {
   const { objects } = answering({ IsTruncated: false, Contents: names.split(" ").map((Key) => ({ Key })) });
-  await expect(objects.list("a", "a1")).rejects.toThrow("unordered or contains other names");
+  await expect(objects.list("a", { after: "a1" })).rejects.toThrow("unordered or contains other names");
 });
 
 describe("an empty page that is not the last", () => {
@@ -146,7 +146,13 @@ test("finds an object that appears while its absence is confirmed", async () => 
   const answer = { ETag: "e", ContentLength: 1, ContentRange: "bytes 0-0/1", Body: new PassThrough() };
   const { send, objects } = answering(answer);
   send.mockRejectedValueOnce({ $metadata: { httpStatusCode: 404 } });
-  expect(await objects.head("a")).toEqual({ etag: "e", sizeBytes: 1, modifiedMs: 0, generation: "e 1 0 " });
+  expect(await objects.head("a")).toEqual({
+    etag: "e",
+    sizeBytes: 1,
+    modifiedMs: 0,
+    generation: "e 1 0 ",
+    isArchived: false,
+  });
   expect(send.mock.calls.map(([{ input }]) => input.Range)).toEqual([undefined, "bytes=0-0", undefined]);
   expect(answer.Body.destroyed).toBe(true);
   expect(answer.Body.emit("error", new Error("late"))).toBe(true);
@@ -155,7 +161,7 @@ test("finds an object that appears while its absence is confirmed", async () => 
 test.each([{}, { IsTruncated: true }, { IsTruncated: false, KeyCount: 1 }])(
   "refuses the empty page %j",
   async (page) => {
-    await expect(answering(page).objects.list("a", undefined)).rejects.toThrow("is incomplete");
+    await expect(answering(page).objects.list("a", {})).rejects.toThrow("is incomplete");
   },
 );
 

@@ -231,7 +231,7 @@ describe("the backend", () => {
     const { steps, open } = setUp();
     const begin = "mkdir stat stat readdir unlink list take removeStray";
     expect(await steps.of(open)).toBe(`${begin} load load`);
-    expect(steps.args["list"]).toEqual(["n/", undefined, 1]);
+    expect(steps.args["list"]).toEqual(["n/", { maxCount: 1 }]);
     steps.answer("removeStray", 1).answer("load", new Error("no"));
     expect(await steps.of(open)).toBe(`${begin} onNotice load release close unlock !STORAGE_FAILED`);
     expect(await steps.answer("mkdir", new Error("no")).of(open)).toBe("mkdir !BAD_ROOT");
@@ -280,7 +280,7 @@ describe("the backend", () => {
     const { steps, open } = setUp();
     const backend = await open();
     await listOf(backend.keys(FIRST_KEY));
-    expect(steps.args["list"]).toEqual(["n/blobs/sha1/", "n/blobs/sha1/", 1_000, undefined]);
+    expect(steps.args["list"]).toEqual(["n/blobs/sha1/", { after: "n/blobs/sha1/" }]);
     expect(backend.figures()).toEqual({
       requests: { read: 0, look: 0, write: 0, delete: 0, list: 0 },
       bytes_in: 0,

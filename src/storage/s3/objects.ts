@@ -19,7 +19,7 @@ import { BadAnswer, hasStatus, saysNoSuchKey } from "./errors.ts";
 export const PUT_TAG = "cask-put";
 
 /** A listing fails after so many empty pages in a row. At 1,000 delete markers a page, these are ten million. */
-const EMPTY_PAGES_MAX_COUNT = 10_000;
+export const EMPTY_PAGES_MAX_COUNT = 10_000;
 
 /** A GET of an object in these storage classes fails until somebody has restored it from the archive. */
 const ARCHIVE_CLASSES: readonly unknown[] = ["GLACIER", "DEEP_ARCHIVE"];
@@ -251,7 +251,8 @@ function makeStat(
   const modifiedMs = modified?.getTime() ?? 0;
   const generation = `${etag} ${sizeBytes} ${modifiedMs} ${putTag ?? ""}` as Generation;
   // The archive tiers of Intelligent-Tiering have no storage class of their own.
-  const isArchived = ARCHIVE_CLASSES.includes(answer.StorageClass) || ("ArchiveStatus" in answer && !!answer.ArchiveStatus);
+  const isArchived =
+    ARCHIVE_CLASSES.includes(answer.StorageClass) || ("ArchiveStatus" in answer && !!answer.ArchiveStatus);
   const stat = { sizeBytes, generation, etag, modifiedMs, putTag, versionId, isArchived };
   const putBytes = Number.parseInt(putTag ?? "", 10);
   if (Number.isFinite(putBytes) && putBytes !== sizeBytes) throw new WrongLength(name, stat);
@@ -282,7 +283,11 @@ function pageOf(prefix: string, after: string | undefined, answer: ListObjectsV2
   const { Contents: contents = [], IsTruncated: more, KeyCount: count, NextContinuationToken: token } = answer;
   // Following the token of a page that has lost its objects would skip them, so the page must say that it has none.
   if (more && contents.length === 0 && count === 0 && token) return { objects: [], more, token };
-  const objects = contents.map(({ Key: name = "", Size: sizeBytes = 0, StorageClass: storageClass }) => ({ name, sizeBytes, isArchived: ARCHIVE_CLASSES.includes(storageClass) }));
+  const objects = contents.map(({ Key: name = "", Size: sizeBytes = 0, StorageClass: storageClass }) => ({
+    name,
+    sizeBytes,
+    isArchived: ARCHIVE_CLASSES.includes(storageClass),
+  }));
   const names = [after ?? "", ...objects.map(({ name }) => name)];
   const inOrder = names.every((name, i) => i === 0 || sortsAfter(name, names[i - 1] as string));
   if (more === undefined || (count !== undefined && count !== objects.length) || (more && objects.length === 0)) {

@@ -42,7 +42,9 @@ export async function uploadStream(connection: S3Connection, upload: StreamedUpl
     }
     const options = { ...sendOptionsFor(command), ...upload.prepare?.(command) };
     try {
-      return await connection.send(options, async (client, abortSignal) => checkedAnswer(command, await client.send(command, { abortSignal })));
+      return await connection.send(options, async (client, abortSignal) =>
+        checkedAnswer(command, await client.send(command, { abortSignal })),
+      );
     } catch (error) {
       failure.abort(error);
       throw error;

@@ -31,7 +31,7 @@ afterEach(() => fleet.remove());
     expect(output).toMatch(new RegExp(`saved ${judge.ledger.acknowledged.size} \\w+ and 1 blob`));
     expect(output).toMatch(new RegExp(`NOT verified: .*${down.host}`));
     expect(output).toContain("old snapshots stay");
-    expect(code).toBe(0);
+    expect(code).toBe(1);
     expect((await first.cask("backup", "list", target)).output).toContain("partial");
 
     for (const machine of fleet.machines) await fleet.discard(machine);
