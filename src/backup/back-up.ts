@@ -8,6 +8,7 @@ import { findRollback } from "./changes/rollback.ts";
 import { isOvertaken } from "./changes/second-writer.ts";
 import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, positionOf } from "./cluster-lists.ts";
+import { ContentHashes } from "./content-hashes.ts";
 import { Contents } from "./contents.ts";
 import { Lock, STALE_MS } from "./lock.ts";
 import { keepMissingBlobs } from "./missing-blobs.ts";
@@ -17,7 +18,6 @@ import { type CatalogEntry, readCatalog, snapshotsOf } from "./snapshots/catalog
 import { describeRollbacks, lastSecondWriterReport, SECOND_WRITER } from "./snapshots/losses.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { findOwnCluster } from "./snapshots/own-cluster.ts";
-import { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
 import type { Target } from "./target.ts";
 
 const LOCK_RETRY_MS = 2_000;
@@ -94,11 +94,12 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const ownSnapshots = catalog.filter(({ cluster, error }) => cluster === own && !error);
     const cached = lists.caching(target);
     const blobLists = (await listBlobLists(target)).filter(({ folder }) => folder === folderOf({ cluster: own }));
-    const previousParts = new PreviousPartHashes(cached, ownSnapshots.at(-1)?.name);
+    const hashes = await ContentHashes.load(
+      cached,
+      ownSnapshots.map(({ name }) => name),
+    );
     const rate = options.rate ?? new RateLimit(options.bytesPerSecond, clock);
-    const saver = new Saver(options, new Contents(target, rate), {
-      previousParts,
-    });
+    const saver = new Saver(options, new Contents(target, rate), { hashes });
     await saver.contents.load();
     let timeMs = clock.wallMs();
     while (catalog.some(({ name }) => name === snapshotName(timeMs))) timeMs++; // the clock may have been set back
@@ -142,6 +143,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     };
     await writeSnapshot(target, snapshot, lock.guard(lines), header);
     noteLost(lost.count, options);
+    noteArchived(saver.contents.unarchivedCount, options);
     noteCaveats(header, catalog, options);
     const warnings = noteWarnings({ ...header, name: snapshot, isEmpty: false }, ownSnapshots, options);
     return {
@@ -175,6 +177,14 @@ function noteCaveats(header: Header, catalog: readonly CatalogEntry[], { onNote 
         'If it has replaced that cluster, run "cask backup" once with --accept-loss',
     );
   }
+}
+
+function noteArchived(count: number, { target, onNote }: BackupOptions): void {
+  if (count === 0) return;
+  onNote?.(
+    `sent ${formatCount(count, "content")} again, because a restore can't read the archive storage class to which ` +
+      `${target.name} had moved them. Remove the lifecycle rule that does that`,
+  );
 }
 
 function noteLost(count: number, { onNote }: BackupOptions): void {

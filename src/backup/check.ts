@@ -2,7 +2,6 @@ import { SystemClock } from "../core/async/clock.ts";
 import { forEachOf, inOrder } from "../core/async/concurrently.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
-import { hexOf, type Key, keyOfHex } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import {
   blobListPath,
@@ -13,7 +12,7 @@ import {
   readBlobLists,
 } from "./changes/blob-lists.ts";
 import { type ChangeFile, changePath, listAllChanges, readChanges, verifyChanges } from "./changes/change-file.ts";
-import { CONTENTS, contentAt, contentPath, readContent, UnreadableContent } from "./contents.ts";
+import { CONTENTS, contentAt, contentPath, readContent, tableKeyOf, UnreadableContent } from "./contents.ts";
 import { hashesIn, isVersion, type Line } from "./lines.ts";
 import { listSnapshots, readSnapshot } from "./snapshot.ts";
 import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
@@ -57,7 +56,7 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   const catalog = await readCatalog(target, options.onNote);
   const snapshots = catalog.map(({ name }) => name);
   for await (const problem of missingBlobLists(target, catalog)) note(problem);
-  const addAll = (line: Line) => hashesIn(line).forEach((sha1) => void unproven.insert(keyOfHex(sha1)));
+  const addAll = (line: Line) => hashesIn(line).forEach((hash) => void unproven.insert(tableKeyOf(hash)));
   await forEachOf(await indexFilesOf(target, snapshots), CONCURRENCY, async (file) => {
     try {
       await file.verify(); // first, because the lines of a damaged file may have any form
@@ -70,38 +69,38 @@ export async function checkBackup(options: CheckOptions): Promise<CheckResult> {
   });
   const contents = unproven.count;
   let bytes = 0;
-  const check = async (key: Key, isRepeated = false): Promise<Key | null> => {
+  const check = async (hash: string, isRepeated = false): Promise<string | null> => {
     try {
-      for await (const chunk of paced(readContent(target, hexOf(key)), rate)) bytes += chunk.length;
-      return key;
+      for await (const chunk of paced(readContent(target, hash), rate)) bytes += chunk.length;
+      return hash;
     } catch (error) {
       const isDamaged = hasCode(error, "KEY_MISMATCH");
       if (error instanceof UnreadableContent) options.onNote?.(error.message);
       else if (!isDamaged && !hasCode(error, "NOT_FOUND")) throw error;
       if (!isDamaged || !options.deletesDamaged) return null;
       // The bytes may have been damaged on their way, and the target may have the last copy.
-      if (!isRepeated) return check(key, true);
-      await target.delete(contentPath(hexOf(key)));
+      if (!isRepeated) return check(hash, true);
+      await target.delete(contentPath(hash));
       return null;
     }
   };
   async function* referencedContents() {
     for await (const path of target.list(CONTENTS)) {
-      const key = contentAt(path);
-      if (key && unproven.has(key)) yield key;
+      const hash = contentAt(path);
+      if (hash && unproven.has(tableKeyOf(hash))) yield hash;
     }
   }
-  for await (const key of inOrder(referencedContents(), CONCURRENCY, (each) => check(each))) {
-    if (key) unproven.delete(key);
+  for await (const hash of inOrder(referencedContents(), CONCURRENCY, (each) => check(each))) {
+    if (hash) unproven.delete(tableKeyOf(hash));
     onProgress?.(bytes);
   }
   // List the snapshots again: a concurrent removal may have deleted some, with the contents that only they used.
   const remaining = unproven.count > 0 ? await indexFilesOf(target, await listSnapshots(target)) : [];
   for (const { name, read } of remaining.reverse()) {
     const report = (saved: Line) => {
-      for (const sha1 of hashesIn(saved)) {
-        if (!unproven.delete(keyOfHex(sha1))) continue;
-        note(`${describeLine(saved)} in ${name}: ${contentPath(sha1)} is damaged or missing`);
+      for (const hash of hashesIn(saved)) {
+        if (!unproven.delete(tableKeyOf(hash))) continue;
+        note(`${describeLine(saved)} in ${name}: ${contentPath(hash)} is damaged or missing`);
       }
     };
     await eachLine(read(), report).catch(() => undefined); // its damage is known

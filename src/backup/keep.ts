@@ -1,11 +1,11 @@
 import type { KeepRule } from "../config/backup-setting.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { forEachOf } from "../core/async/concurrently.ts";
-import { type Key, keyOfHex } from "../core/key.ts";
+import type { Key } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
 import { blobListPath, readBlobList } from "./changes/blob-lists.ts";
 import { changePath, readChanges } from "./changes/change-file.ts";
-import { CONTENTS, contentAt } from "./contents.ts";
+import { CONTENTS, contentAt, tableKeyOf } from "./contents.ts";
 import { findIndexFiles, type IndexFiles } from "./index-files.ts";
 import { hashesIn, type Line } from "./lines.ts";
 import { Lock } from "./lock.ts";
@@ -107,7 +107,8 @@ async function* unreferencedContents(
 ): AsyncGenerator<{ readonly key: Key; readonly path: string }> {
   for await (const path of target.list(CONTENTS)) {
     signal?.throwIfAborted();
-    const key = contentAt(path);
+    const hash = contentAt(path);
+    const key = hash === null ? null : tableKeyOf(hash);
     if (key !== null && !referenced.has(key)) yield { key, path };
   }
 }
@@ -122,7 +123,7 @@ async function contentsNamedBy(
   const addAll = async (lines: AsyncIterable<Line>) => {
     for await (const line of lines) {
       signal?.throwIfAborted();
-      for (const sha1 of hashesIn(line)) named.insert(keyOfHex(sha1));
+      for (const hash of hashesIn(line)) named.insert(tableKeyOf(hash));
     }
   };
   for (const { name } of catalog) await addAll(readSnapshot(target, name));

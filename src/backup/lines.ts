@@ -36,8 +36,8 @@ export interface SavedData {
   readonly file: Omit<RestoredObject, "partBytes" | keyof Lock>;
   /** The id that the version had in the cluster. */
   readonly id: string;
-  /** The hash and the size of each part. */
-  readonly contents: readonly (readonly [sha1: string, sizeBytes: number])[];
+  /** The hash under which the target has each part, and its size. See `algorithmOf`. */
+  readonly contents: readonly (readonly [hash: string, sizeBytes: number])[];
   /** Only objects in versioned buckets have this. */
   readonly version?: VersionState;
 }
@@ -124,7 +124,7 @@ export function hasData(line: Line): line is SavedObject | SavedNoncurrent {
 /** Returns the hashes of the contents that a line names. */
 export function hashesIn(line: Line): string[] {
   if (line.kind === "blob") return [line.blob];
-  return hasData(line) ? line.contents.map(([sha1]) => sha1) : [];
+  return hasData(line) ? line.contents.map(([hash]) => hash) : [];
 }
 
 export function sizeOf({ contents }: Pick<SavedData, "contents">): number {

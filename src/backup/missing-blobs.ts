@@ -53,7 +53,7 @@ export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOp
 
   let kept = 0;
   for (const key of missing.keys()) {
-    if (!contents.has(hexOf(key))) continue;
+    if (!contents.has(hexOf(key)) && !contents.isArchived(hexOf(key))) continue;
     listed.insert(key);
     kept++;
   }

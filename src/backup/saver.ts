@@ -2,7 +2,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import type { NodeRequest } from "../client/node-requests.ts";
 import { inOrder } from "../core/async/concurrently.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
+import type { CaskError } from "../core/errors.ts";
 import { hexOf, type Key } from "../core/key.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { memorySizes } from "../core/memory/budget.ts";
@@ -14,21 +14,13 @@ import { Backlog } from "./backlog.ts";
 import { BlobRoute } from "./blob-route.ts";
 import type { ChangeLine } from "./changes/change-file.ts";
 import type { SavedVersions } from "./changes/saved-versions.ts";
+import { ContentHashes, partKeyOf } from "./content-hashes.ts";
 import { type Contents, isUnreadable } from "./contents.ts";
-import {
-  isMultipart,
-  type Saved,
-  type SavedBlob,
-  type SavedData,
-  type SavedMarker,
-  type SavedNoncurrent,
-} from "./lines.ts";
+import type { Saved, SavedBlob, SavedData, SavedMarker, SavedNoncurrent } from "./lines.ts";
 import { isListedVersion, type Listed, type ListedObject } from "./listing.ts";
+import { hashPart, resumedDownload } from "./part-download.ts";
 import { savedFormOf, savedVersionOf } from "./restoring/listed-objects.ts";
 import { Totals } from "./snapshots/comparison.ts";
-import type { PreviousPartHashes } from "./snapshots/previous-part-hashes.ts";
-import { plainFetch } from "./streams/plain-fetch.ts";
-import { resumed } from "./streams/resumed.ts";
 import { weightOfSize } from "./transfer-weight.ts";
 
 /** Limits the concurrent transfers of objects, or of standalone blobs. */
@@ -49,7 +41,8 @@ export interface SaverOptions {
 
 /** What earlier backups have found out. */
 interface Earlier {
-  readonly previousParts?: PreviousPartHashes;
+  /** Learns the hashes of this backup too. */
+  readonly hashes: ContentHashes;
   readonly savedVersions?: SavedVersions;
 }
 
@@ -71,7 +64,7 @@ export class Saver {
   private readonly blobRoute = new BlobRoute("BAD_REQUEST");
   private problems = 0;
 
-  constructor(options: SaverOptions, contents: Contents, earlier: Earlier = {}) {
+  constructor(options: SaverOptions, contents: Contents, earlier: Earlier = { hashes: new ContentHashes() }) {
     this.options = options;
     this.contents = contents;
     this.earlier = earlier;
@@ -187,11 +180,8 @@ export class Saver {
     const { id, bucket, name, details } = object;
     for (const { key } of details.parts) blobs?.delete(key);
     try {
-      const { previousParts, savedVersions } = this.earlier;
-      const hashes = isMultipart(details) ? await (previousParts ?? savedVersions)?.hashesOf(object) : [details.sha1];
-      const isSaved = savedVersions?.has(object) ?? false;
-      const save = ([i, part]: [number, ObjectPart]) => {
-        const work = () => this.savePart(part, hashes?.[i], isSaved);
+      const save = ([index, part]: [number, ObjectPart]) => {
+        const work = () => this.savePart(object, part, partKeyOf(id, details, index));
         return weightOfSize(part.sizeBytes) > 1 ? this.largeTransfers.run(work) : work();
       };
       const contents: SavedData["contents"][number][] = [];
@@ -203,33 +193,27 @@ export class Saver {
     }
   }
 
-  private async savePart(
-    part: ObjectPart,
-    known: string | undefined,
-    isSaved: boolean,
-  ): Promise<SavedData["contents"][number]> {
-    const sha1 = known ?? (await this.hashOf(part));
-    if (!isSaved) await this.send(sha1, part.sizeBytes, () => this.readPart(part));
-    return [sha1, part.sizeBytes];
+  private async savePart(object: ListedObject, part: ObjectPart, partKey: Key): Promise<SavedData["contents"][number]> {
+    const { hashes, savedVersions } = this.earlier;
+    const { sizeBytes } = part;
+    const known = hashes.get(partKey);
+    const isSaved = savedVersions?.has(object) ?? false;
+    if (known && isSaved) return [known, sizeBytes];
+    if (known && (await this.contents.confirm(known))) {
+      this.backlog.bytes -= sizeBytes;
+      return [known, sizeBytes];
+    }
+    if (isSaved) this.backlog.bytes += sizeBytes; // `unsavedBytesIn` has left it out
+    const { sha256, read } = await hashPart(this.options, object.details, part);
+    await this.send(sha256, sizeBytes, read);
+    hashes.set(partKey, sha256);
+    return [sha256, sizeBytes];
   }
 
-  private send(sha1: string, sizeBytes: number, read: () => Promise<AsyncIterable<Uint8Array>>): Promise<void> {
+  private send(hash: string, sizeBytes: number, read: () => Promise<AsyncIterable<Uint8Array>>): Promise<void> {
     return this.backlog.track(sizeBytes, (counted) =>
-      this.contents.add(sha1, sizeBytes, async () => counted(await read())),
+      this.contents.add(hash, sizeBytes, async () => counted(await read())),
     );
-  }
-
-  private async hashOf(part: ObjectPart): Promise<string> {
-    const response = await this.options.cask.requests.send(pathOf(part), { method: "HEAD" });
-    const hash = response?.headers.get("x-content-sha1");
-    if (hash) return hash;
-    throw new CaskError("NOT_FOUND", `no node has ${part.key}`);
-  }
-
-  private async readPart(part: ObjectPart): Promise<AsyncIterable<Uint8Array>> {
-    const request = (range: Pick<NodeRequest, "headers">) =>
-      this.options.cask.requests.send(pathOf(part), { ...range, fetch: plainFetch });
-    return resumedDownload(part.key, await request({}), request);
   }
 
   /** Returns null for blobs that belong to objects which were replaced or deleted. */
@@ -239,7 +223,8 @@ export class Saver {
       const request = (range: Pick<NodeRequest, "headers">) =>
         this.blobRoute.use((route) => this.options.cask.requests.send(pathTo(route, key), range));
       const response = await request({});
-      if (!response) return null;
+      // An archived content may be the last copy of a lost blob, so pruning must keep it.
+      if (!response) return this.contents.isArchived(hexOf(key)) ? key : null;
       const sizeBytes = Number(response.headers.get("content-length") ?? 0);
       if (sizeBytes > WHOLE_BLOB_MAX_BYTES && !mayBeLarge) {
         // The node closes a download that stalls, so cancel this one, and request the blob again when it has its turn.
@@ -264,31 +249,6 @@ export class Saver {
     this.problems++;
     this.options.onProblem(`${what}: ${(error as CaskError).message}`);
   }
-}
-
-function pathOf({ key, sizeBytes, blobBytes }: ObjectPart): string {
-  return `${pathTo("backup-content", key)}?size=${sizeBytes}&blob=${blobBytes}`;
-}
-
-/** Reads a response, and requests the rest if it breaks. Throws NOT_FOUND if there is none. */
-function resumedDownload(
-  key: Key,
-  first: Response | null,
-  request: (range: Pick<NodeRequest, "headers">) => Promise<Response | null>,
-): AsyncIterable<Uint8Array> {
-  const chunksOf = (response: Response | null) => {
-    if (!response) throw new CaskError("NOT_FOUND", `no node has ${key}`);
-    return bodyOf(response);
-  };
-  const reopen = async (offset: number) =>
-    chunksOf(await request(offset === 0 ? {} : { headers: { range: `bytes=${offset}-` } }));
-  const failed = (error: unknown) =>
-    new CaskError("DONT_KNOW", `its download failed each time: ${messageOf(error)}`, error);
-  return resumed(chunksOf(first), reopen, failed);
-}
-
-async function* bodyOf({ body }: Response): AsyncGenerator<Uint8Array> {
-  if (body) yield* body as unknown as AsyncIterable<Uint8Array>;
 }
 
 /** A content is not read if the target has it already, or is down. */

@@ -3,15 +3,8 @@ import { EXTENSION, readLines, writeLines } from "./line-file.ts";
 import { isVersion, type Saved } from "./lines.ts";
 import type { Target } from "./target.ts";
 
-/** The version of the format, which docs/formats.md describes. */
-export const FORMAT = 4;
-
-/** A snapshot has the oldest format that can hold it, so that older versions of cask read it. */
-function formatOf(header: Header | undefined): number {
-  if (header?.encryptionKeys) return FORMAT;
-  const hasVersions = header?.old !== undefined;
-  return hasVersions ? 3 : 2;
-}
+/** The format of snapshots and change files, which docs/formats.md describes. */
+export const FORMAT = 7;
 
 export const SNAPSHOTS = "snapshots/";
 
@@ -118,7 +111,7 @@ export async function writeSnapshot(
   header?: Header,
 ): Promise<void> {
   const time = new Date(snapshotMs(name)).toISOString();
-  await writeLines(target, snapshotPath(name), { format: formatOf(header), time, ...header }, saved);
+  await writeLines(target, snapshotPath(name), { format: FORMAT, time, ...header }, saved);
 }
 
 /** Reads only the first lines. Rejects as `readSnapshot` does. */

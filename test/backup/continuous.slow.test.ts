@@ -19,6 +19,7 @@ import type { Host } from "../support/sim/sim-cluster.ts";
 
 const NOW = { atMs: Number.POSITIVE_INFINITY };
 const sha1 = (text: string) => hash("sha1", text);
+const sha256 = (text: string) => hash("sha256", text);
 
 /** A simulated node, which has not run a round yet. */
 async function newServer(target = new MemoryTarget(), seed = 1, nodesCount = 1) {
@@ -110,7 +111,7 @@ describe("a round", () => {
     interrupt(restarted, "before put locks", failTarget);
     await expect(restarted.rounds.run(false)).rejects.toThrow("has failed");
     expect(await listSnapshots(target)).toHaveLength(2);
-    expect(paths("contents/")).toContainEqual(expect.stringContaining(sha1("sent")));
+    expect(paths("contents/")).toContainEqual(expect.stringContaining(sha256("sent")));
   });
 
   test("saves changes and blobs while the daily snapshot is being written", async () => {
@@ -180,7 +181,7 @@ describe("a round", () => {
       }),
     );
     await round().then(round);
-    expect((await saved()).get("docs/a")).toBe(sha1("second"));
+    expect((await saved()).get("docs/a")).toBe(sha256("second"));
   });
 
   test("supersedes a file whose write failed but took effect, even if its change was undone", async () => {
@@ -199,7 +200,7 @@ describe("a round", () => {
     await clients.put("docs", "a", "first").then(round);
     await site.skip(-HOUR_MS);
     await clients.put("docs", "a", "second").then(round);
-    expect((await saved()).get("docs/a")).toBe(sha1("second"));
+    expect((await saved()).get("docs/a")).toBe(sha256("second"));
   });
 
   test("keeps the saved version of an unreadable object, also after a restart, and tries again", async () => {
@@ -213,12 +214,22 @@ describe("a round", () => {
       savedUntilMs: null,
       problem: expect.stringContaining("1 object could not"),
     });
-    expect((await saved()).get("docs/a")).toBe(sha1("first"));
+    expect((await saved()).get("docs/a")).toBe(sha256("first"));
     expect((await saved()).has("docs/lasting/1")).toBe(false);
 
     restarted.isDataUnreadable = false;
     expect(await restarted.rounds.run(false)).toMatchObject({ savedUntilMs: expect.any(Number), problem: null });
-    expect((await saved()).get("docs/a")).toBe(sha1("second"));
+    expect((await saved()).get("docs/a")).toBe(sha256("second"));
+  });
+
+  test("reads no saved version again, after a restart or for a snapshot", async () => {
+    const { clients, newProcess, round, saved } = await setUp();
+    await clients.put("docs", "a", "first").then(round);
+    const restarted = newProcess();
+    restarted.isDataUnreadable = true;
+    expect(await restarted.rounds.run(false)).toMatchObject({ problem: null });
+    expect(await restarted.backUp()).toMatchObject({ problems: 0 });
+    expect((await saved()).get("docs/a")).toBe(sha256("first"));
   });
 
   test("keeps the version of an unreadable object that another runner has saved", async () => {
@@ -227,7 +238,7 @@ describe("a round", () => {
     await newProcess().rounds.run(false);
     runner.isDataUnreadable = true;
     await clients.put("docs", "a", "second").then(round);
-    expect((await saved()).get("docs/a")).toBe(sha1("first"));
+    expect((await saved()).get("docs/a")).toBe(sha256("first"));
   });
 
   test("makes a snapshot if the row of an unsaved deletion is purged", async () => {
@@ -428,7 +439,7 @@ describe("blobs stored by hash", () => {
     resumed.resolve();
     await runner.finishChore();
     expect(await blobs()).toContain(sha1("large"));
-    for (const text of ["large", "urgent"]) expect(paths("contents/").join()).toContain(sha1(text));
+    for (const name of [sha1("large"), sha256("urgent")]) expect(paths("contents/").join()).toContain(name);
   });
 
   test("survive a pruning that a later round starts while they wait for their list", async () => {
@@ -461,10 +472,10 @@ describe("blobs stored by hash", () => {
     await clients.postBlob("first").then(round);
     await clients.remove("docs", "a");
     for (let day = 0; day < 4; day++) await site.skip(DAY_MS).then(() => newProcess().backUp());
-    expect(paths("contents/").join()).toContain(sha1("brief"));
+    expect(paths("contents/").join()).toContain(sha256("brief"));
     await clients.postBlob("second").then(round);
     await runner.finishChore();
-    expect(paths("contents/").join()).not.toContain(sha1("brief"));
+    expect(paths("contents/").join()).not.toContain(sha256("brief"));
   });
 
   test("that are unreadable are reported together with a loss", async () => {
@@ -586,10 +597,10 @@ describe("a restore", () => {
     const { savedUntilMs: atMs } = await clients.put("docs", "a", "first").then(round);
     await clients.put("docs", "a", "second").then(round);
     const [wanted] = await listSnapshots(target);
-    expect((await saved()).get("docs/a")).toBe(sha1("second"));
-    expect((await saved({ atMs })).get("docs/a")).toBe(sha1("first"));
+    expect((await saved()).get("docs/a")).toBe(sha256("second"));
+    expect((await saved({ atMs })).get("docs/a")).toBe(sha256("first"));
     expect((await saved({ wanted })).has("docs/a")).toBe(false);
-    expect((await saved({ wanted, ...NOW })).get("docs/a")).toBe(sha1("second"));
+    expect((await saved({ wanted, ...NOW })).get("docs/a")).toBe(sha256("second"));
     expect((await restorable(target, { atMs: snapshotMs(wanted as string) })).name).toBe(wanted);
     await expect(saved({ atMs: 0 })).rejects.toThrow("no snapshot from before that time");
   });
@@ -624,7 +635,7 @@ describe("a restore", () => {
       if (state === "missing") target.files.delete(path);
       else target.files.set(path, (target.files.get(path) as Buffer).subarray(0, -3));
       const onDamaged = jest.fn();
-      expect((await saved({ onDamaged })).get("docs/a")).toBe(sha1("first"));
+      expect((await saved({ onDamaged })).get("docs/a")).toBe(sha256("first"));
       await checkBackup({ target, bytesPerSecond: 1e12, onProblem: onDamaged });
       const report = [expect.stringContaining(`${path} is ${state}`)];
       expect(onDamaged.mock.calls).toEqual([report, report]);
@@ -669,7 +680,7 @@ describe("a restore", () => {
     await copy.runner.backUp();
     await expect(production.saved()).rejects.toThrow("several clusters");
     await copy.runner.backUp({ acceptsLoss: true });
-    expect((await production.saved()).get("docs/a")).toBe(sha1("test"));
+    expect((await production.saved()).get("docs/a")).toBe(sha256("test"));
   });
 });
 
@@ -682,7 +693,7 @@ test("pruning keeps change files and their contents for two days", async () => {
   const early = paths("changes/");
   await site.skip(DAY_MS - HOUR_MS / 2).then(round);
   await site.skip(DAY_MS).then(round);
-  expect((await saved({ atMs })).get("docs/brief")).toBe(sha1("brief"));
+  expect((await saved({ atMs })).get("docs/brief")).toBe(sha256("brief"));
 
   for (let day = 0; day < 2; day++) await site.skip(DAY_MS).then(round);
   expect(paths("changes/").filter((path) => early.includes(path))).toEqual([]);

@@ -1,7 +1,7 @@
 import { cp } from "node:fs/promises";
 import { backUp } from "../../src/backup/back-up.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
-import type { Saved } from "../../src/backup/lines.ts";
+import { hasData, type Saved } from "../../src/backup/lines.ts";
 import { restore } from "../../src/backup/restore.ts";
 import { readSnapshot } from "../../src/backup/snapshot.ts";
 import { listBackup } from "../../src/backup/snapshots/list.ts";
@@ -13,9 +13,10 @@ import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-/** Leaves out the fields that get new values in a restore. */
+/** Leaves out the fields that get new values in a restore, or in the next backup. */
 function factsOf(saved: Saved): object {
   if (saved.kind === "accessKey") return { ...saved.accessKey, id: null, sealed: Object.keys(saved.accessKey.sealed) };
+  if (hasData(saved)) return { ...saved, id: null, contents: saved.contents.map(([, sizeBytes]) => sizeBytes) };
   return { ...saved, id: null };
 }
 

@@ -7,9 +7,11 @@ import { Terminal } from "../../src/cli/terminal.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { listOf } from "../conformance/steps.ts";
+import { TWINS } from "../support/backup/twins.ts";
 import { SECRET, startNodes, untilComplete } from "../support/processes/local-nodes.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+import { sendSigned } from "../support/s3/signed-request.ts";
 
 const TOKEN = "secret-of-boss";
 const folders = new TemporaryFolders();
@@ -82,15 +84,31 @@ test("a lost file keeps its newer attributes, and gets older bytes only with --r
   const docs = client.bucket("docs");
   for (const name of ["a", "b"]) await docs.put(name, large(name));
   await cask("backup TARGET");
-  await docs.put("a", large("a"), { type: "text/newer" });
+  const send = (method: string, path: string, body = "") =>
+    sendSigned(node.s3Url, { method, path, body, headers: {} }, { name: "boss", secret: TOKEN });
+  await send(
+    "PUT",
+    "/docs/a?tagging",
+    "<Tagging><TagSet><Tag><Key>age</Key><Value>newer</Value></Tag></TagSet></Tagging>",
+  );
   for (const name of ["b", "c"]) await docs.put(name, large("x"));
   await loseLargeBlobs();
   expect(await cask("restore TARGET")).toMatch(
     /^PROBLEM: docs\/b: it is lost .*--replace.*\nPROBLEM: the snapshot lacks 1 lost .*\n.*restored 1, .*\nexit 1$/s,
   );
-  expect((await docs.get("a"))?.headers.get("content-type")).toBe("text/newer");
+  expect(await hashOf("a")).toBe(hash("sha1", large("a")));
+  expect((await send("GET", "/docs/a?tagging")).body).toContain("newer");
   await cask("restore TARGET docs/b --replace");
   expect(await hashOf("b")).toBe(hash("sha1", large("b")));
+});
+
+test("a lost object does not get the bytes of an earlier upload that has its SHA-1", async () => {
+  const [good, bad] = TWINS.map((twin) => Buffer.concat([twin, Buffer.from(large("x"))])) as [Buffer, Buffer];
+  await client.bucket("docs").put("a", good);
+  await cask("backup TARGET");
+  await client.bucket("docs").put("a", bad);
+  await loseLargeBlobs();
+  expect(await cask("restore TARGET")).toMatch(/^PROBLEM: docs\/a: it is lost .*--replace.*\nexit 1$/s);
 });
 
 test("a restore fails if a lost file is not in the snapshot", async () => {

@@ -34,7 +34,7 @@ describe("a bucket", () => {
       endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
       ...more,
     });
-  const RESULT = "<Result><UploadId>1</UploadId></Result>";
+  const RESULT = "<Result><UploadId>1</UploadId><ETag>a</ETag></Result>";
 
   beforeAll(() => once(server.listen(0, "127.0.0.1"), "listening"));
   beforeEach(async () => {
@@ -74,6 +74,7 @@ describe("a bucket", () => {
     const text = "0123456789";
     answer = ({ headers }, res) => {
       const rest = text.slice(Number(/\d+/.exec(headers.range ?? "0")));
+      if (headers.range) res.setHeader("content-range", `bytes ${text.length - rest.length}-9/10`);
       res.writeHead(headers.range ? 206 : 200, { "content-length": rest.length, etag: '"a"' }).write(rest[0]);
       close = () => res.destroy();
     };
@@ -92,7 +93,7 @@ describe("a bucket", () => {
     ["region = eu-north-1", "garage", "garage"],
   ])("with the profile %j and the variable %s has the region %s", async (line, region, expected) => {
     writeFileSync(process.env["AWS_CONFIG_FILE"] as string, `[default]\n${line}\n`);
-    answer = (_req, res) => res.end();
+    answer = (_req, res) => res.writeHead(404).end();
     await open({ region }).exists("a");
     expect(requests[0]?.headers.authorization).toContain(`/${expected}/s3/`);
   });
@@ -147,7 +148,7 @@ test("a content that can't be read costs its file, and a target that has failed 
     await site.backUp();
     await site.renew();
     const get = target.get.bind(target);
-    const bad = contentPath(hash("sha1", "a"));
+    const bad = contentPath(hash("sha256", "a"));
     const failure = new CaskError("STORAGE_FAILED", "EIO");
     const spy = jest
       .spyOn(target, "get")

@@ -47,7 +47,7 @@ async function setUp() {
   await production.site.skip(120_000);
   const clone = serverOn(site, target);
   await clone.clients.put("docs", "a", "test");
-  const hasRealObject = async () => valuesIn((await restorable(target)).lines).get("docs/a") === hash("sha1", "real");
+  const hasRealObject = async () => valuesIn((await restorable(target)).lines).get("docs/a") === hash("sha256", "real");
   return { target, production, clone, hasRealObject };
 }
 

@@ -1,5 +1,6 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import { checkBackup } from "../../src/backup/check.ts";
+import { ContentHashes, partKeyOf } from "../../src/backup/content-hashes.ts";
 import { Contents, contentPath } from "../../src/backup/contents.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { removeOld } from "../../src/backup/keep.ts";
@@ -8,7 +9,6 @@ import { Lock } from "../../src/backup/lock.ts";
 import { ListingCursor } from "../../src/backup/restoring/listed-objects.ts";
 import { snapshotsToKeep } from "../../src/backup/retention.ts";
 import { listSnapshots, readSnapshot, snapshotPath, writeSnapshot } from "../../src/backup/snapshot.ts";
-import { PreviousPartHashes } from "../../src/backup/snapshots/previous-part-hashes.ts";
 import { jsonLines } from "../../src/backup/streams/json-lines.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { parseKeep } from "../../src/config/backup-setting.ts";
@@ -60,7 +60,7 @@ test("a snapshot has a format, a time, and lines that can be read again", async 
   const lines = gunzipSync(await bytesOf(snapshotPath(NAME)))
     .toString()
     .split("\n");
-  expect(lines[0]).toBe('{"format":2,"time":"2026-12-23T09:30:00.000Z"}');
+  expect(lines[0]).toBe('{"format":7,"time":"2026-12-23T09:30:00.000Z"}');
   expect(lines.at(-2)).toBe('{"end":2}');
 });
 
@@ -74,7 +74,7 @@ test("a snapshot does not exist if its source fails", async () => {
 });
 
 test("refuses a snapshot of a later version, and a damaged one", async () => {
-  await putZipped('{"format":5}\n{"end":0}\n');
+  await putZipped('{"format":8}\n{"end":0}\n');
   await expect(all(readSnapshot(target, NAME))).rejects.toThrow("a later version of cask wrote snapshots/");
   for (const end of ["", '{"end":2}\n']) {
     await putZipped(`{"format":1}\n{"blob":"a"}\n${end}`);
@@ -271,14 +271,16 @@ test("the lock of a killed removal counts for 15 minutes", async () => {
 });
 
 test("the hashes of parts come from the last snapshot, unless it is damaged", async () => {
-  const line = stub<Saved>({ kind: "current", id: "1", file: { sha1: "", etag: "e" }, contents: [["a", 1]] });
-  const hashes = (etag = "e") => new PreviousPartHashes(target, NAME).hashesOf(stub({ id: "1", details: { etag } }));
+  const sha256 = "a".repeat(64);
+  const line = stub<Saved>({ kind: "current", id: "1", file: { sha1: "", etag: "e" }, contents: [[sha256, 1]] });
+  const hashes = async (etag = "e") =>
+    (await ContentHashes.load(target, [NAME])).get(partKeyOf("1", { sha1: "", etag }, 0));
   await writeSnapshot(target, NAME, each([line, ...BLOBS]));
-  expect(await hashes()).toEqual(["a"]);
+  expect(await hashes()).toBe(sha256);
   expect(await hashes("after re-encryption")).toBeNull();
   await putZipped(`{"format":2}\n${JSON.stringify(encodeLine(line))}\n`);
   expect(await hashes()).toBeNull();
-  await putZipped('{"format":5}\n');
+  await putZipped('{"format":8}\n');
   await expect(hashes()).rejects.toThrow("a later version");
 });
 

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
 import promises from "node:fs/promises";
 import { gzipSync } from "node:zlib";
@@ -46,6 +47,7 @@ function inParts(name: string) {
 function savedFile(name: string, sizeBytes = 4, expiresMs: number | null = null) {
   return {
     file: { bucket: "docs", name, sha1: sha1Of(name), modifiedMs: 5, expiresMs },
+    id: name,
     contents: [[sha1Of(name), sizeBytes]],
   };
 }
@@ -104,7 +106,7 @@ describe("a backup", () => {
       [path, { method: "HEAD" }],
       [path, { fetch: plainFetch }],
     ]);
-    expect(put).toHaveBeenCalledWith(contentPath(sha1Of("part")), expect.anything(), 4);
+    expect(put).toHaveBeenCalledWith(contentPath(hash("sha256", "part")), expect.anything(), 4);
     expect(JSON.parse(await options.json.mock.lastCall[1].body().text())).toEqual({
       id: expect.stringMatching(/^\w{16}$/),
       state: "saved",

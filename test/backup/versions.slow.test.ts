@@ -99,7 +99,7 @@ test("a restore into an empty cluster gives the same versions and markers, and a
   await from.s3.send(new S3.PutBucketLifecycleConfigurationCommand({ Bucket, LifecycleConfiguration: { Rules } }));
   const { snapshot, ...saved } = await from.backUp();
   expect(saved).toMatchObject({ files: 2, old: 8, blobs: 0, problems: 0 });
-  expect(await readBeginning(target, snapshot)).toMatchObject({ format: 3 });
+  expect(await readBeginning(target, snapshot)).toMatchObject({ format: 7 });
   await removeOld(target, parseKeep("1d"));
   expect(await checkBackup({ target, bytesPerSecond: 1e12, onProblem: jest.fn() })).toMatchObject({
     contents: 5,
@@ -230,12 +230,12 @@ test("names a bucket whose own settings have no versioning, and restores its cur
   expect(await to.text("a")).toBe("second");
 });
 
-test("a snapshot without versions has the former format, and leaves object lock on", async () => {
+test("a snapshot without versions leaves object lock on", async () => {
   const from = await site();
   const to = await site();
   await from.create();
   await from.put("a", "saved");
-  expect(await readBeginning(target, (await from.backUp()).snapshot)).toMatchObject({ format: 2 });
+  await from.backUp();
   await to.create(true);
   await to.put("a", "locked", LOCK);
   expect(await to.restore({ replace: true })).toMatchObject({ restored: 1, problems: 0 });

@@ -5,6 +5,7 @@
  */
 
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
 import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { loadavg } from "node:os";
 import { dirname, join } from "node:path";
@@ -13,7 +14,18 @@ import { parseArgs } from "node:util";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { requestMetadata } from "../../src/backup/cluster-lists.ts";
 import { contentPath } from "../../src/backup/contents.ts";
-import { snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
+import { FolderTarget } from "../../src/backup/folder-target.ts";
+import type { Saved } from "../../src/backup/lines.ts";
+import { currentObjectsIn } from "../../src/backup/listing.ts";
+import { savedFormOf } from "../../src/backup/restoring/listed-objects.ts";
+import {
+  type Header,
+  listSnapshots,
+  readBeginning,
+  snapshotName,
+  snapshotPath,
+  writeSnapshot,
+} from "../../src/backup/snapshot.ts";
 import { addObjects, BUCKETS, shapeOf } from "../support/aged/generator.ts";
 import { backupStatusOf, clientOf } from "../support/backup/offsite.ts";
 import { DAY_MS } from "../support/backup/site.ts";
@@ -47,18 +59,35 @@ try {
 }
 
 async function prepare(): Promise<void> {
-  await (await Server.start(CASK, drive)).stop();
+  const empty = await Server.start(CASK, drive);
+  await empty.cask("backup", target);
+  await empty.stop();
   addObjects(join(drive, ".cask"), { ...shapeOf(Number(values.objects)), bucketCount: 0, churnCount: 0, banCount: 0 });
   const server = await Server.start(CASK, drive, SETTINGS);
-  for await (const line of requestMetadata(clientOf(server)))
-    if (line.kind === "current") addStandIn(line.file.details.sha1);
+  await saveWithStandIns(server);
   const { stdout } = await server.cask("--json", "backup", target);
   await server.stop();
+  const [first] = (await listSnapshots(new FolderTarget(target))) as [string];
+  rmSync(join(target, snapshotPath(first)));
   spreadOverPastDays(join(target, snapshotPath(JSON.parse(stdout).snapshot)));
 }
 
-function addStandIn(sha1: string): void {
-  const path = join(target, contentPath(sha1));
+/** The generated objects have no data, so a backup can only take their hashes from an earlier snapshot. */
+async function saveWithStandIns(server: Server): Promise<void> {
+  const folder = new FolderTarget(target);
+  const [name] = (await listSnapshots(folder)) as [string];
+  async function* lines(): AsyncGenerator<Saved> {
+    for await (const object of currentObjectsIn(requestMetadata(clientOf(server)))) {
+      const sha256 = hash("sha256", object.id);
+      addStandIn(sha256);
+      yield { kind: "current", file: savedFormOf(object), id: object.id, contents: [[sha256, object.sizeBytes]] };
+    }
+  }
+  await writeSnapshot(folder, name, lines(), (await readBeginning(folder, name)) as Header);
+}
+
+function addStandIn(sha256: string): void {
+  const path = join(target, contentPath(sha256));
   const empty = join(dirname(path), "empty");
   if (!existsSync(empty)) {
     mkdirSync(dirname(path), { recursive: true });

@@ -4,6 +4,7 @@
  * killed commands, commands at the same time, a damaged target, and newer files.
  */
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -169,7 +170,8 @@ async function runTogether(): Promise<void> {
 
 async function damage(): Promise<void> {
   const snapshot = snapshotPath(String((await cask("backup", folder)).result["snapshot"]));
-  for (const path of [snapshot, contentPath(cluster.hashes.get("/files/docs/5/5") as string)]) {
+  const sha256 = hash("sha256", await send("GET", `${cluster.url}/files/docs/5/5`));
+  for (const path of [snapshot, contentPath(sha256)]) {
     const bytes = await readFile(join(folder, path));
     bytes.writeUInt8(bytes.readUInt8(bytes.length >> 1) ^ 1, bytes.length >> 1);
     await writeFile(join(folder, path), bytes);

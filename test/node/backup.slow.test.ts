@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from "node:crypto";
+import { createHash, hash, randomBytes } from "node:crypto";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import {
@@ -207,17 +207,19 @@ test("saves to a bucket of another cluster, and removes old snapshots there", as
 test("names damaged contents, restores everything else, and sends them again", async () => {
   const old = await newNode();
   const docs = old.cask.bucket("docs");
-  const { sha1 } = await docs.put("damaged", "damaged in the backup");
-  const { sha1: lost } = await docs.put("lost", "lost in the backup");
+  await docs.put("damaged", "damaged in the backup");
+  await docs.put("lost", "lost in the backup");
+  const damaged = hash("sha256", "damaged in the backup");
+  const lost = hash("sha256", "lost in the backup");
   await docs.put("intact", "intact");
   await save(old);
-  await writeFile(join(target.name, contentPath(sha1)), "damaged!");
+  await writeFile(join(target.name, contentPath(damaged)), "damaged!");
   await rm(join(target.name, contentPath(lost)));
   const fresh = await newNode();
   const restored = await bringBack(fresh);
   expect(restored).toMatchObject({ restored: 1 });
   expect(restored.problems.sort()).toEqual([
-    `docs/damaged: ${contentPath(sha1)} is damaged: its hash is wrong`,
+    `docs/damaged: ${contentPath(damaged)} is damaged: its hash is wrong`,
     `docs/lost: ${contentPath(lost)} is missing in the backup`,
   ]);
   const names: string[] = [];

@@ -3,12 +3,13 @@
 import type { Vector } from "../../peer/replication-protocol.ts";
 import { DamagedFile, EXTENSION, readLines, writeLines } from "../line-file.ts";
 import type { Line, SavedBlob } from "../lines.ts";
-import { FORMAT_MARKER, snapshotMs, snapshotName } from "../snapshot.ts";
+import { FORMAT, FORMAT_MARKER, snapshotMs, snapshotName } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 
 export const CHANGES = "changes/";
 
-const FORMAT = 5;
+/** The first format that had change files. */
+const MARKER_FORMAT = 5;
 const PARTIAL = ".partial";
 const PATH = /^changes\/([^/]+)\/([^/]+-[0-9a-f]+(?:\.partial)?)\.jsonl\.gz$/;
 
@@ -73,7 +74,7 @@ async function changeFilesIn(paths: AsyncIterable<string>): Promise<ChangeFile[]
 }
 
 export function writeFormatMarker(target: Target): Promise<void> {
-  return writeLines(target, FORMAT_MARKER, { format: FORMAT }, []);
+  return writeLines(target, FORMAT_MARKER, { format: MARKER_FORMAT }, []);
 }
 
 export function writeChanges(

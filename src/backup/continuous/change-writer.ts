@@ -2,6 +2,7 @@ import type { Cask } from "../../client/cask-on-node.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import type { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
+import { MIB } from "../../core/limits.ts";
 import { SystemRandom } from "../../core/random.ts";
 import type { Vector } from "../../peer/replication-protocol.ts";
 import type { ListingPosition } from "../../protocol/backup.ts";
@@ -20,8 +21,9 @@ import { findRollback } from "../changes/rollback.ts";
 import { SavedVersions } from "../changes/saved-versions.ts";
 import { isForeign, SecondWriterFound } from "../changes/second-writer.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
+import { ContentHashes } from "../content-hashes.ts";
 import { Contents } from "../contents.ts";
-import { hasData } from "../lines.ts";
+import { hasData, sizeOf } from "../lines.ts";
 import { Lock } from "../lock.ts";
 import { Saver, type SaverOptions } from "../saver.ts";
 import type { SharedTarget } from "../shared-target.ts";
@@ -76,6 +78,7 @@ export class ChangeWriter {
   private head: Head | undefined;
   private isSnapshotVerified = false;
   private savedVersions = new SavedVersions();
+  private hashes = new ContentHashes();
   /** The names in the last listing of change files, which are all from this cluster. */
   private examined = new Set<string>();
 
@@ -148,16 +151,21 @@ export class ChangeWriter {
   private async verifySnapshot(target: Target): Promise<void> {
     if (this.isSnapshotVerified) return;
     const savedVersions = new SavedVersions();
+    const hashes = new ContentHashes();
     try {
       for await (const line of readSnapshot(target, this.snapshot.name)) {
-        // Any other object costs at most one request when it changes, which is not worth the memory.
-        if (hasData(line) && (line.version || line.contents.length > 1)) savedVersions.add(line);
+        // Any other object costs one small read and one request when it changes, which is not worth the memory.
+        if (!hasData(line) || !(line.version || sizeOf(line) > MIB)) continue;
+        savedVersions.add(line);
+        hashes.add(line);
       }
     } catch (error) {
-      if (!hasCode(error, "CORRUPT")) throw error;
+      if (!hasCode(error, "CORRUPT") && !hasCode(error, "BAD_KEY")) throw error;
       throw new CaskError("CURSOR_EXPIRED", `${error.message}. The backup needs a new snapshot`, error);
     }
+    await hashes.addChanges(target, this.snapshot.name);
     this.savedVersions = savedVersions;
+    this.hashes = hashes;
     this.isSnapshotVerified = true;
   }
 
@@ -193,7 +201,7 @@ export class ChangeWriter {
     const changes = await lists.metadata(base?.position ?? this.snapshotPosition);
     const { position, digest } = (await positionOf(changes)) ?? probe;
     const contents = new Contents(target, rate, shared);
-    const saver = new Saver(context, contents, { savedVersions: this.savedVersions });
+    const saver = new Saver(context, contents, { hashes: this.hashes, savedVersions: this.savedVersions });
     const lines = await lists.copy(saver.saveChanges(changes));
     const saved = {
       unreadable: saver.unreadableVersions,

@@ -56,7 +56,9 @@ export class EncryptedTarget implements Target {
       const path = key.pathOf(storedPath);
       if (path?.startsWith(folder)) onArchived?.(path);
     };
-    const storedPaths = isOfContents ? this.stored.list(CONTENTS, undefined, noteArchived) : this.stored.list(folder, after, noteArchived);
+    const storedPaths = isOfContents
+      ? this.stored.list(CONTENTS, undefined, noteArchived)
+      : this.stored.list(folder, after, noteArchived);
     for await (const storedPath of storedPaths) {
       const path = key.pathOf(storedPath);
       if (path?.startsWith(folder)) yield path;

@@ -1,5 +1,4 @@
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } from "node:crypto";
-import { hexOf } from "../../core/key.ts";
 import type { Random } from "../../core/random.ts";
 import { Cipher } from "../../replica/cipher.ts";
 import { CONTENTS, contentAt, contentPath } from "../contents.ts";
@@ -11,7 +10,8 @@ export const SUFFIX = ".sealed";
 const KEY_WRAP = "id-aes256-wrap-pad";
 const KEY_WRAP_IV = Buffer.from("a65959a6", "hex");
 
-const WRAPPED_CONTENT = /^contents\/([0-9a-f]{2})\/(\1[0-9a-f]{62})$/;
+/** A wrapped SHA-1 has 64 digits, and a wrapped SHA-256 has 80. */
+const WRAPPED_CONTENT = /^contents\/([0-9a-f]{2})\/(\1(?:[0-9a-f]{62}|[0-9a-f]{78}))$/;
 
 /** The random key of an encrypted target. It encrypts the files, and the hashes in their paths. */
 export class TargetKey {
@@ -37,7 +37,7 @@ export class TargetKey {
   storedPathOf(path: string): string {
     const hash = contentAt(path);
     if (!hash) return path + SUFFIX;
-    const wrapped = createCipheriv(KEY_WRAP, this.namesKey, KEY_WRAP_IV).update(hexOf(hash), "hex");
+    const wrapped = createCipheriv(KEY_WRAP, this.namesKey, KEY_WRAP_IV).update(hash, "hex");
     return contentPath(wrapped.toString("hex")) + SUFFIX;
   }
 

@@ -1,10 +1,9 @@
-import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { CUSTOMER_KEY } from "../../encryption/hashes.ts";
 import type { Keyring } from "../../encryption/keyring.ts";
 import { type Cipher, plainSize } from "../../replica/cipher.ts";
-import { contentAt, contentPath, readContent } from "../contents.ts";
+import { algorithmOf, contentAt, contentPath, hashOfChunks, readContent } from "../contents.ts";
 import type { SavedBlob, SavedObject } from "../lines.ts";
 import { paced, type Rate } from "../streams/paced.ts";
 import type { Target } from "../target.ts";
@@ -17,7 +16,7 @@ export interface ContentSource {
 
 interface Part {
   /** The hash of the stored bytes, which are ciphertext for an encrypted object. */
-  readonly sha1: string;
+  readonly hash: string;
   /** The size of the plaintext. Snapshots record none for a standalone blob. */
   readonly plainBytes?: number;
 }
@@ -27,48 +26,56 @@ export class SavedContent {
   private readonly source: ContentSource;
   private readonly parts: readonly Part[];
   private readonly cipher: Cipher | undefined;
+  private readonly isBlob: boolean;
 
   /** Throws if its encryption key is missing. */
   constructor(source: ContentSource, saved: SavedObject | SavedBlob) {
     this.source = source;
+    this.isBlob = saved.kind === "blob";
     this.cipher =
       saved.kind === "current" && saved.file.encryption
         ? cipherOf(saved.file.encryption.key, source.keyring)
         : undefined;
     this.parts =
       saved.kind === "blob"
-        ? [{ sha1: saved.blob }]
-        : saved.contents.map(([sha1, bytes]) => ({ sha1, plainBytes: this.cipher ? plainSize(bytes) : bytes }));
-    if (!this.parts.every(({ sha1 }) => contentAt(contentPath(sha1))))
+        ? [{ hash: saved.blob }]
+        : saved.contents.map(([hash, bytes]) => ({ hash, plainBytes: this.cipher ? plainSize(bytes) : bytes }));
+    if (!this.parts.every(({ hash }) => contentAt(contentPath(hash))))
       throw new CaskError("CORRUPT", "the snapshot has an invalid hash for it");
   }
 
   /** The bytes are verified only when this has ended without an error. */
   async *read(parts = this.parts): AsyncGenerator<Uint8Array> {
-    for (const { sha1, plainBytes = 0 } of parts) {
-      const stored = paced(readContent(this.source.target, sha1), this.source.rate);
+    for (const { hash, plainBytes = 0 } of parts) {
+      const stored = paced(readContent(this.source.target, hash), this.source.rate);
       try {
         yield* this.cipher ? this.cipher.decryptChunks(stored, { plainBytes }) : stored;
       } catch (error) {
         if (!hasCode(error, "INTERNAL")) throw error;
-        throw new CaskError("CORRUPT", `${contentPath(sha1)} is damaged: it can't be decrypted`, error);
+        throw new CaskError("CORRUPT", `${contentPath(hash)} is damaged: it can't be decrypted`, error);
       }
     }
   }
 
-  /** Whether a file on disk has exactly this content. Reads the target only if the object is encrypted. */
+  /** Whether a file on disk has exactly this content. */
   async isIn(file: string, sizeBytes: number): Promise<boolean> {
     if (this.parts.reduce((sum, { plainBytes = sizeBytes }) => sum + plainBytes, 0) !== sizeBytes) return false;
     let start = 0;
     for (const part of this.parts) {
       const { plainBytes = sizeBytes } = part;
-      const found = await hashOf(
-        plainBytes === 0 ? [] : createReadStream(file, { start, end: start + plainBytes - 1 }),
-      );
-      if (found !== (this.cipher ? await hashOf(this.read([part])) : part.sha1)) return false;
+      const inFile = plainBytes === 0 ? [] : createReadStream(file, { start, end: start + plainBytes - 1 });
+      if (!(await this.isPart(inFile, part))) return false;
       start += plainBytes;
     }
     return true;
+  }
+
+  /** Reads the target only if the part's hash is that of ciphertext, or a SHA-1 that another object may have too. */
+  private async isPart(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, part: Part): Promise<boolean> {
+    const algorithm = algorithmOf(part.hash);
+    const isHashProof = this.isBlob || (!this.cipher && algorithm === "sha256");
+    if (isHashProof) return (await hashOfChunks(chunks, algorithm)) === part.hash;
+    return (await hashOfChunks(chunks, "sha256")) === (await hashOfChunks(this.read([part]), "sha256"));
   }
 }
 
@@ -79,10 +86,4 @@ function cipherOf(id: string, keyring: Keyring): Cipher {
       ? "a customer-provided key (SSE-C): restore it to a server, and download it with that key"
       : `the master key ${id}: put that key in CASK_ENCRYPTION_KEYS`;
   throw new CaskError("BAD_REQUEST", `it is encrypted with ${advice}`);
-}
-
-async function hashOf(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<string> {
-  const hash = createHash("sha1");
-  for await (const chunk of chunks) hash.update(chunk);
-  return hash.digest("hex");
 }

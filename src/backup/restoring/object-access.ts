@@ -8,7 +8,7 @@ import { hasData, type SavedData, type SavedObject, type SavedVersion } from "..
 import type { ListedObject } from "../listing.ts";
 import type { AccessGuard } from "./access-guard.ts";
 import { type AclLimit, stricterAcl, type VersionRole } from "./access-limit.ts";
-import { hasSameContent } from "./comparison.ts";
+import { type ByteComparison, compareBytes, hasSameContent } from "./comparison.ts";
 import { ROLLBACK_OPTION } from "./restore-options.ts";
 import type { Outcome, RestoreRun } from "./restore-run.ts";
 import { PresentVersions } from "./versions.ts";
@@ -28,12 +28,20 @@ export class ObjectAccess {
   readonly present: PresentVersions;
   private readonly run: RestoreRun;
   private readonly states: ObjectStates;
+  private comparison: Promise<ByteComparison> | undefined;
 
   constructor(run: RestoreRun, states: ObjectStates) {
     this.run = run;
     this.states = states;
     this.current = states.current;
     this.present = new PresentVersions(states.versions);
+  }
+
+  /** Compares the state's current version with the cluster's, which is read at most once. */
+  async compareWithCurrent(saved: SavedObject): Promise<ByteComparison> {
+    if (!this.current) return "different";
+    this.comparison ??= compareBytes(this.run.options.cask, saved, this.current);
+    return this.comparison;
   }
 
   /** Returns the saved ACL, or a stricter one if the later state or the cluster calls for that. */
@@ -90,7 +98,7 @@ export class ObjectAccess {
     const outcomes: Outcome[] = [];
     for (const saved of lines) {
       if (!hasData(saved)) continue;
-      const isCopied = saved.kind === "current" && this.currentTakesAclOf(saved, lines);
+      const isCopied = saved.kind === "current" && (await this.currentTakesAclOf(saved, lines));
       const copies = [this.present.find(saved), isCopied ? this.current : undefined];
       for (const [index, copy] of copies.entries()) {
         const isRepeated = index > 0 && copy?.id === copies[0]?.id;
@@ -105,10 +113,10 @@ export class ObjectAccess {
    * object that was replaced later may hold the saved data too, because a copy onto itself is a way to change an ACL.
    * With encryption or parts, no hash shows that. So it takes the saved ACL if that is stricter, whatever it holds.
    */
-  private currentTakesAclOf(saved: SavedObject, lines: readonly SavedVersion[]): boolean {
+  private async currentTakesAclOf(saved: SavedObject, lines: readonly SavedVersion[]): Promise<boolean> {
     const { current } = this;
     if (!current) return false;
-    if (hasSameContent(saved, current)) return true;
+    if (hasSameContent(saved, current) && (await this.compareWithCurrent(saved)) === "same") return true;
     const hasOwnSavedAcl = lines.some((line) => hasData(line) && this.present.find(line)?.id === current.id);
     return !hasOwnSavedAcl && stricterAcl(this.rolledBackAcl(saved), current.details.acl) !== current.details.acl;
   }

@@ -11,7 +11,7 @@ import type { Listed, ListedObject } from "../listing.ts";
 import { currentObjectsIn } from "../listing.ts";
 import type { AccessGuard } from "./access-guard.ts";
 import type { AccessLimit, VersionRole } from "./access-limit.ts";
-import { hasSameBytes, isReencrypted, isSame } from "./comparison.ts";
+import { hasSameContent, hasSameHash, isReencrypted, isSame } from "./comparison.ts";
 import type { CurrentSettings } from "./current-settings.ts";
 import { ListingCursor, savedFormOf, savedVersionOf } from "./listed-objects.ts";
 import { ObjectAccess } from "./object-access.ts";
@@ -58,9 +58,7 @@ export class ObjectRestore {
       const ofAcls = this.run.options.rollbackAccess ? await access.rollBack(lines) : [];
       const outcomes =
         saved.kind === "history" ? await this.restoreHistory(saved, access) : [await this.restoreObject(saved, access)];
-      // A version whose ACL has changed is not also counted as one that was there already.
-      let replacedCount = 0;
-      return [...ofAcls, ...outcomes.filter((each) => each !== "unchanged" || ++replacedCount > ofAcls.length)];
+      return [...ofAcls, ...withoutUnchanged(outcomes, ofAcls.length)];
     };
     return { run, sizeBytes: lines.reduce((max, line) => Math.max(max, hasData(line) ? sizeOf(line) : 0), 0) };
   }
@@ -120,17 +118,22 @@ export class ObjectRestore {
     const { replace, expired } = run.options;
     const { current } = access;
     const path = pathOf(saved);
-    const isLost = current !== null && this.noteIfLost(current.id);
-    if (isLost && !replace) {
+    const isExpired = this.isDue(saved);
+    const needsRenewal = isExpired && expired;
+    const isKnownLost = current !== null && this.noteIfLost(current.id);
+    const isAlike =
+      current !== null && (hasSameContent(saved, current) || (needsRenewal && hasSameHash(saved, current)));
+    const bytes = isAlike && !isKnownLost ? await access.compareWithCurrent(saved) : "different";
+    const isLost = isKnownLost || bytes === "unreadable";
+    if (current && isLost && !replace) {
       const repair = repairLineFor(saved, current);
       if (repair) return run.attempt(path, () => run.sender.sendLine(repair, hashesIn(saved)));
     }
 
-    const isExpired = this.isDue(saved);
-    const needsRenewal = isExpired && expired;
-    const isThere = current !== null && !isLost && isRestoredAs(saved, current, access);
+    const hasSavedBytes = current !== null && bytes === "same";
+    const isThere = hasSavedBytes && isRestoredAs(saved, current, access);
     if (isThere && !needsRenewal) return "unchanged";
-    if (current && !isLost && needsRenewal && this.isRenewedAs(saved, current, access)) return "unchanged";
+    if (hasSavedBytes && needsRenewal && this.isRenewedAs(saved, current, access)) return "unchanged";
 
     const hasNewer = current !== null && !isThere && current.details.modifiedMs >= saved.file.modifiedMs;
     if (hasNewer && !replace) {
@@ -225,6 +228,13 @@ export class ObjectRestore {
   }
 }
 
+/** Drops up to `count` outcomes "unchanged", so that a version whose ACL has changed is not counted twice. */
+function withoutUnchanged(outcomes: readonly Outcome[], count: number): Outcome[] {
+  const unchanged = outcomes.filter((outcome) => outcome === "unchanged");
+  const others = outcomes.filter((outcome) => outcome !== "unchanged");
+  return [...others, ...unchanged.slice(count)];
+}
+
 interface Sending {
   readonly what: string;
   /** What a dry run adds to `what`. */
@@ -251,10 +261,10 @@ function renewed(saved: SavedObject, modifiedMs: number): SavedObject {
   return { ...saved, file: { ...saved.file, expiresMs: null, modifiedMs } };
 }
 
-/** Returns the request that gives a lost version its data back, or null if the snapshot has different data. */
+/** Returns the request that gives a lost version its data back, or null if the snapshot has another upload. */
 function repairLineFor(saved: SavedObject, lost: ListedObject): RestoreLine | null {
   if (isReencrypted(saved, lost)) return { lost: lost.id, saved: restoredFormOf(saved) };
-  if (!hasSameBytes(saved, lost)) return null;
+  if (!hasSameContent(saved, lost)) return null;
   // Keep the cluster's attributes, because tags, the ACL and the lock may have changed since the backup.
   const object = restoredFormOf({ ...saved, file: savedFormOf(lost), version: savedVersionOf(lost) });
   return { file: object, expected: etagOf(lost) };

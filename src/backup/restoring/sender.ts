@@ -104,8 +104,8 @@ export class Sender {
   }
 
   private async *read(contents: readonly string[]): AsyncGenerator<Uint8Array> {
-    for (const sha1 of contents) {
-      for await (const chunk of paced(readContent(this.target, sha1), this.rate)) {
+    for (const hash of contents) {
+      for await (const chunk of paced(readContent(this.target, hash), this.rate)) {
         yield chunk;
         this.sentBytes += chunk.length;
       }

@@ -3,6 +3,7 @@ import { expiryByRules } from "../../buckets/lifecycle-rules.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { keyOfHex } from "../../core/key.ts";
 import { KeyTable } from "../../storage/key-table.ts";
+import { algorithmOf } from "../contents.ts";
 import { hasData, isVersion, type Saved, type SavedObject, sizeOf } from "../lines.ts";
 import { ListingCursor } from "../restoring/listed-objects.ts";
 import type { BucketTotals, Header } from "../snapshot.ts";
@@ -122,7 +123,7 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
     if (mayBeGoneByDesign(saved, settings.get(bucket), now)) continue;
     losses.add(bucket, sizeOf(saved), found ? sizeOf(found) : null);
     // Re-encryption changes the stored contents of a version, but neither its id nor what clients read.
-    const isUnchanged = found !== null && (found.id === saved.id || isDeepStrictEqual(found.contents, saved.contents));
+    const isUnchanged = found !== null && (found.id === saved.id || hasContentsOf(saved, found));
     changes.add(bucket, sizeOf(saved), isUnchanged ? sizeOf(saved) : null);
   }
   const isIncomplete = losses.exceed(1 / 10);
@@ -135,6 +136,14 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): P
   const hasShrunk = losses.exceed(1 / 2);
   const isUnlike = changes.exceed(1 / 2);
   return { hasShrunk, isSmaller, isIncomplete, isUnlike, hasAll: !changes.exceed(0), isSameCluster };
+}
+
+/** A cluster that was restored from a backup of 0.10 or earlier saves the same bytes under other hashes. */
+function hasContentsOf(saved: SavedObject, found: Pick<SavedObject, "file" | "contents">): boolean {
+  const hasSha1s = saved.contents.some(([hash]) => algorithmOf(hash) === "sha1");
+  if (!hasSha1s) return isDeepStrictEqual(found.contents, saved.contents);
+  const uploadOf = ({ sha1, etag, modifiedMs }: SavedObject["file"]) => ({ sha1, etag, modifiedMs });
+  return isDeepStrictEqual(uploadOf(found.file), uploadOf(saved.file));
 }
 
 /** Whether expiry, cache eviction or a lifecycle rule would explain that an object is missing. */
@@ -156,7 +165,13 @@ function mayBeGoneByDesign(saved: SavedObject, settings: BucketSettings | undefi
 async function* versionsIn(lines: AsyncIterable<Saved>) {
   for await (const saved of lines) {
     if (saved.kind !== "current") continue;
-    yield { bucket: saved.file.bucket, name: saved.file.name, id: saved.id, contents: saved.contents };
+    yield {
+      bucket: saved.file.bucket,
+      name: saved.file.name,
+      id: saved.id,
+      file: saved.file,
+      contents: saved.contents,
+    };
   }
 }
 

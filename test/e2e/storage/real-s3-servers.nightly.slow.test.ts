@@ -177,7 +177,7 @@ describe.each(SERVERS)("$name", ({ name, program, start, obeysConditions }) => {
           snapshots.push((await site.backUp("1d")).snapshot);
           calendar.nowMs += 10 * DAY_MS;
         }
-        const isKept = (text: string) => target.exists(contentPath(hash("sha1", text)));
+        const isKept = (text: string) => target.exists(contentPath(hash("sha256", text)));
         expect({ oldest: await isKept("text 0"), newest: await isKept("text 3") }).toEqual({
           oldest: false,
           newest: true,

@@ -35,7 +35,7 @@ snapshot = gzip.decompress(decrypt(backup_key, newest.read_bytes(), f'cask backu
 objects = (line for line in map(json.loads, snapshot.splitlines()) if 'file' in line)
 wanted = next(line for line in objects if line['file']['bucket'] == bucket and line['file']['name'] == object_key)
 
-for sha1, _size in wanted['contents']:
-    name = keywrap.aes_key_wrap_with_padding(names_key, bytes.fromhex(sha1)).hex()
+for digest, _size in wanted['contents']:
+    name = keywrap.aes_key_wrap_with_padding(names_key, bytes.fromhex(digest)).hex()
     message = (folder / f'contents/{name[:2]}/{name}.sealed').read_bytes()
-    sys.stdout.buffer.write(decrypt(backup_key, message, f'cask backup file contents/{sha1[:2]}/{sha1}'))
+    sys.stdout.buffer.write(decrypt(backup_key, message, f'cask backup file contents/{digest[:2]}/{digest}'))

@@ -61,8 +61,8 @@ function labelOf({ file }: SavedVersion): string {
 
 async function* plaintextOf(target: FolderTarget, object: SharedObject, { file, contents }: SavedVersion) {
   const cipher = new Cipher(object.encryption === "SSE-C" ? CUSTOMER_KEY : MASTER_KEY);
-  for (const [sha1, sizeBytes] of contents) {
-    const stored = readContent(target, sha1);
+  for (const [hash, sizeBytes] of contents) {
+    const stored = readContent(target, hash);
     yield* file.encryption ? cipher.decryptChunks(stored, { plainBytes: plainSize(sizeBytes) }) : stored;
   }
 }

@@ -71,7 +71,7 @@ export class Clients {
   }
 
   put(bucket: string, name: string, text = `content ${++this.count}`): Promise<void> {
-    return this.write(`${bucket}/${name}`, hash("sha1", text), (node) => store(node, bucket, name, text));
+    return this.write(`${bucket}/${name}`, hash("sha256", text), (node) => store(node, bucket, name, text));
   }
 
   async postBlob(text = `blob ${++this.count}`, host?: Host): Promise<void> {
@@ -111,7 +111,7 @@ export class Clients {
 
   putInParts(name: string): Promise<void> {
     const part = Buffer.from(`part ${++this.count}`);
-    return this.write(`docs/${name}`, hash("sha1", part), async (node) => {
+    return this.write(`docs/${name}`, hash("sha256", part), async (node) => {
       const id = await node.multipart.begin(newObject("docs", name));
       await node.multipart.putPart({ id, number: 1 }, bodyOf(part));
       await completeFile(node, { id, name, parts: [part] });

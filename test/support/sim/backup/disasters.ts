@@ -131,14 +131,14 @@ export class Disasters {
   private async archive(name: string, sizeBytes = 100): Promise<void> {
     const text = name.padEnd(sizeBytes);
     await this.clients.put("archive", name, text);
-    this.expected.set(`archive/${name}`, hash("sha1", text));
+    this.expected.set(`archive/${name}`, hash("sha256", text));
   }
 
   private async assertRecovered(): Promise<void> {
     const lines = await linesOfCluster(this.site);
     const objects = valuesIn(lines);
     const blobs = blobsIn(lines);
-    for (const [path, sha1] of this.expected) assert.equal(objects.get(path), sha1, `${path} has not come back`);
+    for (const [path, sha256] of this.expected) assert.equal(objects.get(path), sha256, `${path} has not come back`);
     for (const sha1 of this.clients.blobs.keys()) assert(blobs.has(sha1), `the blob ${sha1} has not come back`);
   }
 

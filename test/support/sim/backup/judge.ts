@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { checkBackup } from "../../../../src/backup/check.ts";
-import { contentPath } from "../../../../src/backup/contents.ts";
+import { algorithmOf, contentPath } from "../../../../src/backup/contents.ts";
 import { hashesIn, type Saved, sizeOf } from "../../../../src/backup/lines.ts";
 import { readCatalog } from "../../../../src/backup/snapshots/catalog.ts";
 import { findSnapshot, type SnapshotQuery } from "../../../../src/backup/snapshots/find-snapshot.ts";
@@ -25,8 +25,12 @@ export async function restorable(target: MeasuredTarget, query: Partial<Snapshot
   };
   const defaults = { wanted: "", read, onDamaged: assert.fail, onNote: () => undefined };
   const found = await findSnapshot(target, { ...defaults, ...query });
-  for (const sha1 of found.lines.flatMap(hashesIn)) {
-    assert.equal(hash("sha1", await bytesAt(target, contentPath(sha1))), sha1, `the content ${sha1} is missing`);
+  for (const name of found.lines.flatMap(hashesIn)) {
+    assert.equal(
+      hash(algorithmOf(name), await bytesAt(target, contentPath(name))),
+      name,
+      `the content ${name} is missing`,
+    );
   }
   return found;
 }

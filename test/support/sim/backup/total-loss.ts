@@ -49,8 +49,8 @@ export async function recoverFromTotalLoss(site: Site, clients: Clients, target:
 
   assert.deepEqual(accessIn(recovered), accessIn(last), "permissions, locks or keys differ after the recovery");
   const objects = valuesIn(recovered);
-  for (const [path, sha1] of valuesIn(beforeLoss.filter(isVersion))) {
-    assert.equal(objects.get(path), sha1, `${path} has not come back`);
+  for (const [path, sha256] of valuesIn(beforeLoss.filter(isVersion))) {
+    assert.equal(objects.get(path), sha256, `${path} has not come back`);
   }
   site.note("total loss");
 }
