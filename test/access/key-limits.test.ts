@@ -41,14 +41,15 @@ test("an add-only access key is not told that it has stored other bytes with the
   const [good, bad] = TWINS;
   const bucket = await newBucket();
   const adder = await newKey(`${bucket}:add`);
-  await s3(`PUT /${bucket}/good`, good);
-  await s3(`PUT /${bucket}/bad`, bad);
   const put = async (bytes: Buffer) => (await adder.s3(`PUT /${bucket}/good`, bytes)).status;
-  expect([await put(good), await put(bad)]).toEqual([200, 403]);
+  expect([await put(good), await put(good), await put(bad)]).toEqual([200, 200, 403]);
 
-  const copier = await newKey(`${bucket}/bad:read ${bucket}/good:read ${bucket}/copy:add`);
+  const source = await newBucket();
+  await s3(`PUT /${source}/good`, good);
+  await s3(`PUT /${source}/bad`, bad);
+  const copier = await newKey(`${bucket}:add,${source}:read`);
   const copy = async (from: string) =>
-    (await copier.s3(`PUT /${bucket}/copy`, "", { "x-amz-copy-source": `/${bucket}/${from}` })).status;
+    (await copier.s3(`PUT /${bucket}/copy`, "", { "x-amz-copy-source": `/${source}/${from}` })).status;
   expect([await copy("good"), await copy("good"), await copy("bad")]).toEqual([200, 200, 403]);
 });
 

@@ -13,9 +13,9 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "restore-keeps-deny",
     "a bucket that got an object before the restore keeps its own policy",
     [
-      "backup/restoring/current-settings.ts",
-      "strictest(name, next, own)",
-      "accessSettingsOf(bucket.hasVersions ? now : next)",
+      "backup/restoring/choose-settings.ts",
+      "strictest(name, saved, accessLimit)",
+      "accessSettingsOf(bucket.hasVersions ? present : saved)",
     ],
     NO_GUARD,
   ],
