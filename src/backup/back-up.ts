@@ -163,6 +163,8 @@ async function readCatalogToExtend({ target, onNote, knownSnapshots }: BackupOpt
     // The new snapshot is compared with the last one. Without that comparison, a loss could go unnoticed.
     throw new CaskError("STORAGE_FAILED", `can't read ${snapshotPath(last.name)}: ${last.error.message}`, last.error);
   }
+  // The number of a later release's snapshot is unknown, so the new one could not be ordered after it.
+  if (last?.error?.code === "BAD_ROOT") throw last.error;
   if (!last) onNote?.(`${target.name} has no snapshots yet: this is the first one`);
   return catalog;
 }

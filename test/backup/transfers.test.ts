@@ -126,6 +126,13 @@ describe("a backup", () => {
     ]);
   });
 
+  test("adds no snapshot to one of a later release", async () => {
+    const options = setUp({});
+    options.files.set(snapshotPath(NAME), gzipSync(textOf([{ format: 99 }, { end: 0 }])));
+    await expect(backUp(options)).rejects.toThrow("a later version of cask");
+    expect(await listSnapshots(options.target)).toEqual([NAME]);
+  });
+
   test("writes no snapshot after it has lost its lock", async () => {
     const options = setUp({ blobs: ["a"] });
     options.transfer.mockImplementation(() => void jest.spyOn(options.clock, "wallMs").mockReturnValue(1e9));
