@@ -103,6 +103,8 @@ export class FilledCluster {
       "id",
       "key",
       "blobBytes",
+      "born",
+      "order",
       "shownMs",
       "timesMs",
       "setMs",
