@@ -154,6 +154,7 @@ describe("outside metadata/", () => {
       "objects/lookup.ts": "it puts the barrier around them",
       "objects/multipart/multipart-uploads.ts": "it puts the barrier around them",
       "objects/objects.ts": "it has just passed the barrier",
+      "objects/unique-objects.ts": "Cockatiel's uploads must succeed on a node that is alone",
       "objects/uploads.ts": "it decides again after the barrier",
       "objects/versions/lifecycle.ts": "it has caught up with a majority",
       "objects/versions/sidecars.ts": "it has caught up with a majority",

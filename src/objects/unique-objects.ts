@@ -1,8 +1,11 @@
+import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import type { Upload } from "../blobs/put.ts";
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError, hasCode, ignoring } from "../core/errors.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
+import type { BlobSource } from "../peer/peer.ts";
+import { chunksOf, closeOpened, contentChunks, copiesOf } from "../replica/opened.ts";
 import type { Objects } from "./objects.ts";
 import type { Uses } from "./services.ts";
 import type { StoredObject } from "./uploads.ts";
@@ -17,7 +20,7 @@ const NOT_PLAIN = /[^A-Za-z0-9._~/-]+/g;
 
 export interface UniqueObjectsOptions extends Uses<"replicator" | "metastore" | "clock"> {
   readonly bucket: string;
-  readonly objects: Pick<Objects, "put" | "find">;
+  readonly objects: Pick<Objects, "put" | "find" | "findUnguarded" | "content">;
 }
 
 /**
@@ -33,7 +36,8 @@ export class UniqueObjects {
 
   /**
    * Stores an object under a generated key, or under `path` if that contains the hash already. `sha1`: the hash that
-   * the client expects. Rejects as `Objects.put` does, and with NAME_DELETED. `check` throws if the key is not allowed.
+   * the client expects. Rejects as `Objects.put` does, and with NAME_DELETED or KEY_COLLISION. `check` throws if the
+   * key is not allowed.
    */
   async put(
     path: string,
@@ -47,12 +51,26 @@ export class UniqueObjects {
     if (asked === "" || path.endsWith("/")) throw new CaskError("BAD_REQUEST", "the object key is missing");
     checkObjectKey(hashIn(asked) === null ? uniqueName(asked, "0".repeat(40), this.seconds()) : asked);
     const object = { bucket, type: null, headers: {}, metadata: {}, expiresMs: null, sha1, uploader };
+    let chosen = "";
     const name = (actual: string) => {
-      const chosen = this.nameFor(asked, actual);
+      chosen = this.nameFor(asked, actual);
       check?.(chosen);
       return chosen;
     };
-    return objects.put({ ...object, name }, body, signal);
+    const checkStaged = (staged: BlobSource) => this.refuseTwin(chosen, staged, signal);
+    return objects.put({ ...object, name }, { ...body, checkStaged }, signal);
+  }
+
+  /** A key keeps its content, although other bytes can be made to have the SHA-1 that it contains. */
+  private async refuseTwin(name: string, staged: BlobSource, signal: AbortSignal): Promise<void> {
+    const { bucket, objects } = this.options;
+    const existing = objects.findUnguarded(bucket, name);
+    // An object whose data is lost can be uploaded again.
+    const opened = existing && (await objects.content(existing).open(signal).catch(ignoring("NOT_FOUND")));
+    if (!existing || !opened) return;
+    const stored = await sha256Of(copiesOf(chunksOf(opened))).finally(() => closeOpened(opened));
+    if (stored === (await sha256Of(contentChunks(staged.read(), existing.sizeBytes)))) return;
+    throw new CaskError("KEY_COLLISION", `different bytes with the same SHA-1 are already stored as ${name}`);
   }
 
   /** Rejects with NOT_FOUND, or with DONT_KNOW if that is uncertain. */
@@ -91,6 +109,12 @@ export class UniqueObjects {
   private seconds(): number {
     return Math.floor(this.options.clock.wallMs() / 1_000);
   }
+}
+
+async function sha256Of(chunks: AsyncIterable<Uint8Array>): Promise<string> {
+  const hash = createHash("sha256");
+  for await (const chunk of chunks) hash.update(chunk);
+  return hash.digest("hex");
 }
 
 /** Returns the content hash in a unique key, or null for any other key. */
