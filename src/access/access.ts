@@ -3,33 +3,37 @@ import type { IncomingMessage } from "node:http";
 import type { BucketStatements } from "../buckets/bucket-statements.ts";
 import { type AccessKey, ANONYMOUS, administersAll, type ServiceAccount } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
-import { ANY_PREFIX, grantsOf } from "../core/grants.ts";
+import { ANY_PREFIX, grantsOf, type Scope } from "../core/grants.ts";
 import { protocolOf } from "../http/server/protocol.ts";
 import { type Action, groupOf } from "../iam/policy/actions.ts";
 import { type Decision, evaluate, type Question, type Sources, type Statement } from "../iam/policy/evaluate.ts";
 import { LIST_BUCKETS, statementsOfPermissions } from "../iam/policy/permissions.ts";
 import { damagedPolicy, STORED_SECRET, type StoredKeys, uncertainKeys } from "../iam/stored-keys.ts";
 import { compile, type StoredPolicies } from "../iam/stored-policies.ts";
+import { isDeleteMarker, type Version } from "../metadata/object-version.ts";
 import { HEADER } from "../peer/protocol.ts";
 import { needOf, type Route } from "../protocol/routes.ts";
 import type { AdminSessions } from "./admin-sessions.ts";
-import type { BrowserCheck } from "./browser-check.ts";
-import { type Caller, noteVerdict } from "./caller.ts";
-import { HistoryAccess, type HistoryAccessOptions } from "./history-access.ts";
+import { type BrowserCheck, unknownHost } from "./browser-check.ts";
+import { type Caller, noteVerdict, withConditions } from "./caller.ts";
+import { HistoryAccess, type HistoryAccessOptions, isAdministrator } from "./history-access.ts";
 import { ListFilter } from "./list-filter.ts";
 import type { Proxies } from "./proxies.ts";
 import { RequestClient } from "./request-client.ts";
-import { questionOf } from "./route-questions.ts";
+import { NEVER_PUBLIC, questionOf } from "./route-questions.ts";
 import { isEqualSecret, type SecretCheck } from "./secret-check.ts";
 
 /** The bucket of the shared build cache. */
 export const CACHE_BUCKET = "cache";
 
+/** Reserved for documentation (RFC 5737), so it belongs to nobody's network. */
+const OUTSIDE_ADDRESS = "192.0.2.1";
+
 export interface AccessOptions {
   readonly keys: readonly AccessKey[];
   readonly stored: Pick<
     StoredKeys,
-    "hasAny" | "isCertain" | "named" | "withSecret" | "hadSecret" | "assertReadable" | "signingKeysOf"
+    "hasAny" | "isCertain" | "named" | "removedMs" | "withSecret" | "hadSecret" | "assertReadable" | "signingKeysOf"
   > &
     HistoryAccessOptions["stored"];
   readonly deleted: HistoryAccessOptions["deleted"];
@@ -40,7 +44,7 @@ export interface AccessOptions {
   /** Whether a proxy terminates TLS for this node (CASK_TLS_PROXY). */
   readonly hasTlsProxy: boolean;
   readonly proxies: Proxies;
-  readonly browsers: Pick<BrowserCheck, "check">;
+  readonly browsers: Pick<BrowserCheck, "check" | "mayBeRebound">;
   readonly secrets: Pick<SecretCheck, "acceptsOperator">;
   readonly sessions: Pick<AdminSessions, "accepts">;
   /** Why this node must not serve clients, or null. */
@@ -115,6 +119,11 @@ export class Access {
     throw uncertainKeys();
   }
 
+  /** When an earlier access key of this name was removed, or 0. */
+  removedMs(name: string): number {
+    return this.options.stored.removedMs(name);
+  }
+
   /**
    * Signs a login cookie or a share link. The signature is valid until the access key is removed or gets a new secret.
    */
@@ -182,8 +191,19 @@ export class Access {
       if (!caller.key) this.assertUnknown(req);
       throw refusalOf(req, caller, asked);
     }
+    if (!caller.key || caller.key.name === ANONYMOUS) this.refuseRebinding(req, caller, asked);
     if (asked.file || this.knowsBucket(asked.bucket) || this.may(caller, { ...asked, without: "bucket" })) return;
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
+  }
+
+  /**
+   * A foreign page whose host name resolves to this node sends its requests from the address of its visitor. So under a
+   * name that only the wildcard of CASK_ALLOWED_HOSTS admits, a browser gets no more than it would from outside.
+   */
+  private refuseRebinding(req: Head, caller: Caller, asked: Asked): void {
+    if (this.isOpen || !this.options.browsers.mayBeRebound(req.headers)) return;
+    const outsider = { address: OUTSIDE_ADDRESS, headers: req.headers };
+    if (!this.may(withConditions(caller, { client: outsider }), asked)) throw unknownHost(req.headers.host);
   }
 
   decide(caller: Caller, question: Question): Decision {
@@ -222,7 +242,7 @@ export class Access {
     const question: Question = this.knowsBucket(asked.bucket)
       ? asked
       : { ...asked, without: asked.without ?? "bucket" };
-    const isHidden = asked.without === "everybody" ? this.history.hiddenFrom(caller) : undefined;
+    const isHidden = asked.without === "everybody" ? this.versionsHiddenFrom(caller) : undefined;
     if (this.may(caller, { ...question, isWhole: true })) return new ListFilter([""], [], isHidden);
     if (!this.may(caller, question)) return new ListFilter([]);
     const sources = this.sourcesOf(caller, question);
@@ -236,6 +256,24 @@ export class Access {
       });
     const byKey = this.may(caller, { ...question, without: "everybody" });
     return new ListFilter(prefixesOf("key", byKey), prefixesOf("bucket", question.without === undefined), isHidden);
+  }
+
+  /**
+   * Whether the caller may undo a deletion or an overwrite. Only then does it see what that has ended: owners take a
+   * deleted secret for gone, and may give out a key for reading afterwards.
+   */
+  mayUndo(caller: Caller, bucket: string, scope: Scope): boolean {
+    return isAdministrator(caller) || this.may(caller, { action: "s3:PutObject", bucket, scope, ...NEVER_PUBLIC });
+  }
+
+  /** Returns a test for the versions that a listing of the history must leave out. The test throws DONT_KNOW. */
+  versionsHiddenFrom(caller: Caller): (version: Version) => boolean {
+    const isOfClosedBucket = this.history.hiddenFrom(caller);
+    // Without versioning, a delete marker only records a deletion for the history.
+    const hasEnded = (version: Version) =>
+      version.state !== "live" || (isDeleteMarker(version) && version.details.isVersioned === undefined);
+    return (version) =>
+      isOfClosedBucket(version) || (hasEnded(version) && !this.mayUndo(caller, version.bucket, version.name));
   }
 
   /** The policies that apply to a request. A valid access key also has the permissions of `anonymous`. */

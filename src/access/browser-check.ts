@@ -65,22 +65,37 @@ export class BrowserCheck {
   private checkHost({ host, "sec-fetch-site": site }: IncomingHttpHeaders): void {
     // Browsers send Sec-Fetch-Site only over TLS and to loopback addresses.
     if (host === undefined || site !== undefined || this.isKnown(urlOf(host)?.hostname ?? "")) return;
-    throw new CaskError(
-      "CROSS_ORIGIN",
-      `this node does not know the host name ${shortened(host)}. Use its IP address, or add the name to CASK_ALLOWED_HOSTS`,
-    );
+    throw unknownHost(host);
+  }
+
+  /** Whether a browser uses a host name that anybody may have registered, as `*` in CASK_ALLOWED_HOSTS permits. */
+  mayBeRebound(headers: IncomingHttpHeaders): boolean {
+    if (headers.host === undefined || headers["sec-fetch-site"] !== undefined || !isBrowser(headers)) return false;
+    const name = urlOf(headers.host)?.hostname ?? "";
+    const isOfBucket = [this.ownName, ...this.allowed].some((domain) => name.endsWith(`.${domain}`));
+    return !this.isOwn(name) && !isOfBucket;
+  }
+
+  private isKnown(name: string): boolean {
+    return this.isOwn(name) || this.allowed.has("*");
   }
 
   /** Host names without a dot, such as `localhost` or a container's, are safe because nobody can register them. */
-  private isKnown(name: string): boolean {
+  private isOwn(name: string): boolean {
     return (
       (name !== "" && !name.includes(".") && !name.includes(":")) ||
       isIP(name.replace(/^\[|\]$/g, "")) !== 0 ||
       name === this.ownName ||
-      this.allowed.has("*") ||
       this.allowed.has(name)
     );
   }
+}
+
+export function unknownHost(host: string | undefined): CaskError {
+  return new CaskError(
+    "CROSS_ORIGIN",
+    `this node does not know the host name ${shortened(host)}. Use its IP address, or add the name to CASK_ALLOWED_HOSTS`,
+  );
 }
 
 /**

@@ -6,12 +6,10 @@ import { CaskError } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
 import type { Access } from "./access.ts";
 import { isOwnPage } from "./admin-sessions.ts";
+import type { Logouts } from "./logouts.ts";
 import { isEqualSecret } from "./secret-check.ts";
 
 const LOGIN_MS = 43_200_000;
-
-/** Logouts remembered per access key, so that one user can't evict those of others. */
-const ENDED_MAX_COUNT = 100;
 
 const ATTRIBUTES = "Path=/; HttpOnly; SameSite=Lax";
 
@@ -19,6 +17,7 @@ type Head = Pick<IncomingMessage, "method" | "headers">;
 
 export interface LoginsOptions {
   readonly access: Pick<Access, "keyOf" | "sign" | "verify">;
+  readonly logouts: Logouts;
   readonly random: Pick<Random, "hex">;
   readonly clock: Pick<Clock, "wallMs">;
 }
@@ -26,8 +25,6 @@ export interface LoginsOptions {
 /** Login cookies. The access key signs the cookie, so it is valid on every node until that key is removed. */
 export class Logins {
   private readonly options: LoginsOptions;
-  /** Ids of revoked logins, by access key name. */
-  private readonly ended = new Map<string, string[]>();
 
   constructor(options: LoginsOptions) {
     this.options = options;
@@ -57,24 +54,23 @@ export class Logins {
     const { method, headers } = req;
     if (headers.cookie === undefined || !/^(basic |$)/i.test(headers.authorization ?? "")) return false;
     const followsLink = method === "GET" && headers["sec-fetch-dest"] === "document";
-    const key = (followsLink || isOwnPage(headers)) && this.find(req)?.key;
-    if (key) headers.authorization = `Basic ${Buffer.from(`${key.name}:${key.secret}`).toString("base64")}`;
-    return Boolean(key);
+    const login = (followsLink || isOwnPage(headers)) && this.find(req);
+    if (!login || this.options.logouts.has(login.key.name, login.id)) return false;
+    headers.authorization = `Basic ${Buffer.from(`${login.key.name}:${login.key.secret}`).toString("base64")}`;
+    return true;
   }
 
-  /** Revokes the request's cookie, and any copy of it, on this node. Throws DONT_KNOW. */
-  end(req: Head): void {
+  /** Revokes the request's cookie, and any copy of it. Rejects with DONT_KNOW. */
+  async end(req: Head): Promise<void> {
     const login = this.find(req);
-    if (!login) return;
-    const { name } = login.key;
-    this.ended.set(name, [...(this.ended.get(name) ?? []), login.id].slice(-ENDED_MAX_COUNT));
+    if (login) await this.options.logouts.add(login.key.name, login.id);
   }
 
   private find(req: Head): { key: AccessKey; id: string } | null {
     const [name = "", endsMs = "", id = "", signature = ""] = loginCookie(req)?.split(".") ?? [];
     if (!(Number(endsMs) > this.options.clock.wallMs()) || id.length > 32) return null;
     const key = this.options.access.keyOf(Buffer.from(name, "base64url").toString());
-    if (!key || key.name === ANONYMOUS || this.ended.get(key.name)?.includes(id)) return null;
+    if (!key || key.name === ANONYMOUS) return null;
     return this.options.access.verify(key, signedText([name, endsMs, id]), signature) ? { key, id } : null;
   }
 }

@@ -97,13 +97,24 @@ export const SETTINGS_TABLE = {
     ifCorrupt: [{ origins: [], methods: [], headers: [], exposed: [] }],
     byDefault: [],
   }),
-  /** The ACL of the objects that have none of their own. */
+  /**
+   * The ACL of the objects that have none of their own. The console sets it, and so did PutBucketAcl up to 0.10. S3
+   * clients see it as a statement of the bucket policy.
+   */
   acl: withDefault({
     record: "bucket-acl/",
     schema: v.picklist(["private", "public-read"]),
     storedShape: text,
     ifCorrupt: "private",
     byDefault: "private",
+  }),
+  /** An S3 client has given the bucket the ACL `public-read`. That is only reported back, and publishes nothing. */
+  hasReadGrant: optional({
+    record: "bucket-read-grant/",
+    schema: v.literal(true),
+    storedShape: v.boolean(),
+    ifCorrupt: undefined,
+    ifNotInBackup: "clear",
   }),
   /** The bucket policy. `publicPrefixes` and `publicLists` are empty unless they say the same, see `StoredPolicy`. */
   policy: withDefault({

@@ -13,6 +13,11 @@ export function ignoresPublicAcls({ publicAccessBlock, ownership }: BucketSettin
   return publicAccessBlock?.IgnorePublicAcls === true || ownership === "BucketOwnerEnforced";
 }
 
+/** The bucket's ACL as S3 clients see it. */
+export function bucketAclOf({ acl, hasReadGrant }: BucketSettings): BucketSettings["acl"] {
+  return hasReadGrant ? "public-read" : acl;
+}
+
 /** Returns why the bucket refuses the ACL `public-read`, or null. */
 export function blocksPublicAcls({ publicAccessBlock, ownership }: BucketSettings): string | null {
   if (ownership === "BucketOwnerEnforced") return "the bucket allows no public ACLs (BucketOwnerEnforced)";

@@ -3,10 +3,11 @@ import { basename, join } from "node:path";
 import { Readable } from "node:stream";
 import type { Cask, DownloadOptions, FileEntry } from "../client/cask-on-node.ts";
 import { forEachOf } from "../core/async/concurrently.ts";
-import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { CaskError, hasCode, ignoring, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
+import { localTime } from "./times.ts";
 import { counted, placeIn, putFiles, sourceOf, writeWhole } from "./transfers.ts";
 
 const FILES_CONCURRENCY = 4;
@@ -116,11 +117,18 @@ export async function removeFolder(cask: Cask, terminal: Terminal, given: string
   if (!isSure && !(await terminal.confirm(`delete ${amountOf(items)} in ${place}?`))) {
     throw new CaskError("BAD_REQUEST", "nothing was deleted");
   }
+  // A key that may not read the history gets no advice, because it could not follow it.
+  const clusterTime = async () =>
+    (await cask.bucket(bucket).times(prefix).catch(ignoring("FORBIDDEN", "UNAUTHORIZED")))?.now;
+  const begun = await clusterTime();
   await runWithProgress(terminal, { done: "deleted", place, items }, async ({ name }) => {
     await cask.bucket(bucket).delete(name);
     return { deleted: `${bucket}/${name}` };
   });
-  terminal.note(`cask undelete ${place} restores them`);
+  const ended = await clusterTime();
+  // An undelete would also bring back what was deleted on purpose before.
+  if (begun && ended)
+    terminal.note(`cask rollback ${place} --to ${localTime(begun)} --until ${localTime(ended)} restores them`);
 }
 
 export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string): Promise<void> {

@@ -308,7 +308,7 @@ export const SETTINGS = {
   CASK_S3_API_ORIGINS: v.origins({
     default: "",
     example: "https://*.example.com",
-    desc: "Origins that the S3 API allows for buckets without CORS rules, separated by commas; `*`: all",
+    desc: "Origins that the S3 API allows for buckets without CORS rules, separated by commas; `*`: all, for signed requests",
   }),
   CASK_S3_API_PATH: v.path({
     default: "/",
@@ -324,7 +324,7 @@ export const SETTINGS = {
   CASK_ENCRYPT_ALL: v.flag({
     default: "false",
     example: "true",
-    desc: "Server-side encryption for all new objects; refuses uploads of blobs by hash",
+    desc: "Refuses uploads of blobs by hash, which can't be encrypted",
   }),
   CASK_MINIO_COMPAT: v.flagOrHint({
     default: "auto",
@@ -365,7 +365,7 @@ export const SETTINGS = {
   CASK_PUBLIC_FOLDERS: v.publicFolders({
     default: "",
     example: "site,uploads/avatars",
-    desc: "Buckets or prefixes that each start makes public, separated by commas",
+    desc: "Buckets or prefixes that are public while they are listed here, separated by commas",
   }),
   CASK_INITIAL_PUBLIC_FOLDERS: v.publicFolders({
     default: "",

@@ -101,10 +101,10 @@ async function logIn(context: ConsoleContext, req: Request, res: Response): Prom
  * With `?replace`, accepts only the credentials of `assets/account.js`, so that the browser keeps these instead of a
  * key.
  */
-function logOut(context: ConsoleContext, req: Request, res: Response): void {
+async function logOut(context: ConsoleContext, req: Request, res: Response): Promise<void> {
   const hasLogin = loginCookie(req) !== undefined;
   res.setHeader("set-cookie", [context.sessions.forget(), forgetLogin(req)]);
-  context.logins.end(req);
+  await context.logins.end(req);
   const { authorization } = req.headers;
   if ("replace" in req.query && (authorization ? authorization !== LOGGED_OUT : !hasLogin)) {
     throw new CaskError("UNAUTHORIZED", "to log out, send other credentials");

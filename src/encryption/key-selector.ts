@@ -22,14 +22,17 @@ const POLL_MS = 50;
 const RETRY_MS = 5_000;
 const RECOUNT_EVERY_MS = 60_000;
 
-/** What a request asks for: an SSE-C key, the newest master key, or one by its id. Otherwise the bucket decides. */
+/**
+ * What a request asks for: an SSE-C key, the newest master key, or one by its id. By default, the newest if there is
+ * one.
+ */
 export type EncryptionRequest = Cipher | "master" | `master:${string}` | undefined;
 
 export interface KeySelectorOptions
   extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock" | "random"> {
   readonly buckets: { encrypts(bucket: string): boolean };
   readonly keyring: Keyring;
-  /** Whether all new objects are encrypted (CASK_ENCRYPT_ALL). */
+  /** Whether blobs by hash are refused, which can't be encrypted (CASK_ENCRYPT_ALL). */
   readonly encryptsAll?: boolean | undefined;
 }
 
@@ -60,8 +63,18 @@ export class KeySelector {
     return this.options.encryptsAll === true || this.flags().has(ENCRYPT_ALL_ROW);
   }
 
+  /**
+   * Whether the cluster has a master key. A node that lacks it must refuse uploads, and not store them as plaintext.
+   */
+  get encryptsObjects(): boolean {
+    const { keyring } = this.options;
+    if (!keyring.isEmpty || this.clusterEncryptsAll) return true;
+    const confirmed = [...this.flags()].map((name) => name.slice(KEY_ROWS.length));
+    return confirmed.some((id) => id !== CUSTOMER_KEY && keyring.stateOf(id) === "missing");
+  }
+
   isRequired(bucket: string): boolean {
-    return !isInternal({ bucket }) && (this.options.buckets.encrypts(bucket) || this.clusterEncryptsAll);
+    return !isInternal({ bucket }) && (this.encryptsObjects || this.options.buckets.encrypts(bucket));
   }
 
   /** Throws DONT_KNOW if the bucket requires encryption, for an upload that began without it. */

@@ -205,6 +205,12 @@ export class StoredKeys {
     return row && `${row.id}${row.revokedMs ?? ""}`;
   }
 
+  /** When an earlier access key of this name was removed, or 0. A new secret needs no such time: it ends by itself. */
+  removedMs(name: string): number {
+    const { revokedMs = 0, createdMs } = this.known.valid.get(name) ?? {};
+    return revokedMs === createdMs ? 0 : revokedMs;
+  }
+
   /** See `IamRecords.policyIds`. Empty for a built-in policy, and for one that an older release has stored. */
   policyIdOf(policy: string): string {
     const id = this.refresh() ? this.known.policyIds.get(policy) : null;

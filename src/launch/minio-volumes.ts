@@ -40,10 +40,9 @@ export class MinioVolumes {
 
   /** Takes the command line and the variables of the drive's node. */
   async copy(...start: Parameters<typeof serverSettings>): Promise<void> {
-    // Each object is encrypted if it was, and a read-only server must get its data too.
+    // A read-only server must get its data too.
     const config = {
       ...loadConfig(serverSettings(...start).env).config,
-      CASK_ENCRYPT_ALL: false,
       CASK_WRITEABLE: true,
     };
     await withOfflineNode({ ...this.services, config }, async (node) => this.takeover?.copy(node)).catch(

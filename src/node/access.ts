@@ -2,6 +2,7 @@ import { Access } from "../access/access.ts";
 import { AdminSessions } from "../access/admin-sessions.ts";
 import { BrowserCheck } from "../access/browser-check.ts";
 import { Logins } from "../access/logins.ts";
+import { Logouts } from "../access/logouts.ts";
 import { Proxies } from "../access/proxies.ts";
 import { SecretCheck } from "../access/secret-check.ts";
 import { TemporaryCredentials } from "../access/temporary-credentials.ts";
@@ -69,7 +70,12 @@ export function buildAccess(parts: NodeParts, onKeyRevoked: () => void) {
     temporary: new TemporaryCredentials({ ...services, access, stored, webDigest: webIdentities?.digest }),
     keysWorker: new Worker({ ...services, name: "keys", intervalMs: LEASE_MS / 4, step: () => stored.step() }),
     access,
-    logins: new Logins({ access, random, clock }),
+    logins: new Logins({
+      access,
+      random,
+      clock,
+      logouts: new Logouts({ metastore, replicator }, replicas.identity.uuid),
+    }),
   };
 }
 

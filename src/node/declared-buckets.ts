@@ -2,12 +2,14 @@ import { type BucketSettings, blocksPolicies } from "../buckets/settings.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { FOUND_WITHIN_MS } from "../cluster/join.ts";
 import type { Config } from "../config/config.ts";
+import type { PublicFolder } from "../config/public-folders.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
+import { statementsIn } from "../iam/policy/statement-json.ts";
 import type { Replicator } from "../metadata/replication/replicator.ts";
 import type { Objects } from "../objects/objects.ts";
-import { withPublicPrefixes } from "../s3/buckets/public-prefixes.ts";
+import { isDeclared, withDeclaredPrefixes, withPublicPrefixes } from "../s3/buckets/public-prefixes.ts";
 
 const LOOK_EVERY_MS = 250;
 const RETRY_EVERY_MS = 2_000;
@@ -26,18 +28,28 @@ interface DeclaredOptions extends Services {
   readonly objects: Pick<Objects, "buckets" | "bucketRequests">;
 }
 
-/** Creates the buckets and public folders that the settings declare, once after each start. Deletes nothing. */
+/**
+ * Creates the buckets and public folders that the settings declare, once after each start, and closes the
+ * folders that they no longer declare. Deletes nothing.
+ */
 export class DeclaredBuckets {
   private readonly options: DeclaredOptions;
   /** The buckets that return after a deletion. */
   private readonly permanent: readonly string[];
+  private readonly declared: readonly string[];
   private readonly pending: Set<string>;
   private readonly startedMs: number;
 
   constructor(options: DeclaredOptions) {
     this.options = options;
-    this.permanent = [...options.config.CASK_BUCKETS, ...this.publicFolders(false).map(({ bucket }) => bucket)];
-    this.pending = new Set([...this.permanent, ...options.config.CASK_INITIAL_BUCKETS]);
+    const folders = [...options.config.CASK_PUBLIC_FOLDERS, ...options.config.CASK_INITIAL_PUBLIC_FOLDERS];
+    this.permanent = [...options.config.CASK_BUCKETS, ...folders.map(({ bucket }) => bucket)];
+    this.declared = [...this.permanent, ...options.config.CASK_INITIAL_BUCKETS];
+    const { buckets } = options.objects;
+    const opened = buckets
+      .withPolicy()
+      .filter((bucket) => statementsIn(buckets.settings(bucket).policy).some(isDeclared));
+    this.pending = new Set([...this.declared, ...opened]);
     this.startedMs = options.clock.nowMs();
   }
 
@@ -81,10 +93,11 @@ export class DeclaredBuckets {
     const [exists, settings] = await replicator.read(
       () => [objects.buckets.exists(bucket), objects.buckets.settings(bucket)] as const,
     );
-    if (!this.permanent.includes(bucket) && (exists || objects.buckets.deleted.named(bucket).length > 0)) return;
-    objects.buckets.assertIntact(bucket); // a corrupt policy looks like none, and must not be replaced
-    const policy = this.missingPolicy(bucket, settings, exists);
+    const isInitial = this.declared.includes(bucket) && objects.buckets.deleted.named(bucket).length === 0;
+    if (!exists && !this.permanent.includes(bucket) && !isInitial) return;
+    const policy = this.policyChange(bucket, settings, exists);
     if (exists && !policy) return;
+    objects.buckets.assertIntact(bucket); // a corrupt policy looks like none, and must not be replaced
     const created = exists ? {} : { createdMs: clock.wallMs() };
     // Nodes with new disks may take themselves for a new cluster, while a node that is down has a policy with a Deny.
     const how = { yields: !settings.policy, basedOn: settings };
@@ -96,24 +109,28 @@ export class DeclaredBuckets {
       if (!exists && hasCode(error, "NOT_BUILT")) await objects.bucketRequests.set(bucket, created, how);
       throw error;
     }
-    log.info({}, exists ? `made the declared folders of ${bucket} public` : `created the declared bucket ${bucket}`);
+    log.info(
+      {},
+      exists ? `the public folders of ${bucket} now follow the settings` : `created the declared bucket ${bucket}`,
+    );
   }
 
-  private publicFolders(bucketExists: boolean) {
-    const { CASK_PUBLIC_FOLDERS: always, CASK_INITIAL_PUBLIC_FOLDERS: initially } = this.options.config;
-    return bucketExists ? always : [...always, ...initially];
-  }
-
-  private missingPolicy(bucket: string, settings: BucketSettings, exists: boolean): Partial<BucketSettings> | null {
-    const folders = this.publicFolders(exists).filter((folder) => folder.bucket === bucket);
+  private policyChange(bucket: string, settings: BucketSettings, exists: boolean): Partial<BucketSettings> | null {
+    const { config, log } = this.options;
+    const ofBucket = (folders: readonly PublicFolder[]) => folders.filter((folder) => folder.bucket === bucket);
     try {
-      const policy = folders.length === 0 ? null : withPublicPrefixes(bucket, settings.policy, folders);
-      const blocked = policy && blocksPolicies(settings);
+      const initial = exists
+        ? null
+        : withPublicPrefixes(bucket, settings.policy, ofBucket(config.CASK_INITIAL_PUBLIC_FOLDERS));
+      const declared = ofBucket(config.CASK_PUBLIC_FOLDERS);
+      const change = withDeclaredPrefixes(bucket, initial?.policy ?? settings.policy, declared) ?? initial;
+      const opensMore = initial !== null || withPublicPrefixes(bucket, settings.policy, declared) !== null;
+      const blocked = opensMore && blocksPolicies(settings);
       if (blocked) throw new Error(`${blocked}. Remove the block, or the entry of CASK_PUBLIC_FOLDERS`);
-      return policy;
+      return change;
     } catch (error) {
-      this.options.log.warn({}, `the declared folders of ${bucket} stay private: ${messageOf(error)}`);
-      return null;
+      log.warn({}, `the declared folders of ${bucket} stay private: ${messageOf(error)}`);
+      return withDeclaredPrefixes(bucket, settings.policy, []);
     }
   }
 }

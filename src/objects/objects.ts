@@ -213,8 +213,7 @@ export class Objects {
     const encrypted = hasCustomerKey(version) && details.parts.length === 1 ? details.encryption : undefined;
     return asTransfer(version.sizeBytes, async () => {
       const opened = await (encrypted ? this.storedContent(version) : this.content(version)).open(signal);
-      const how = { signal, encrypted, requested: details.encryption && ("master" as const) };
-      return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, how);
+      return this.writeOpened({ ...to, type, headers, metadata, acl, tags, expiresMs }, opened, { signal, encrypted });
     });
   }
 

@@ -102,7 +102,7 @@ export class Uploads {
    * last word.
    */
   async write(asked: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
-    const { replicator, metastore, buckets, lookup, keyring, keySelector } = this.options;
+    const { replicator, metastore, buckets, lookup } = this.options;
     const object = asked.edits ? await this.guardEdit(asked, asked.edits) : asked;
     const { bucket, name, expected } = object;
     const unconditionalNeeds = typeof name === "string" ? "order" : "nothing";
@@ -113,8 +113,6 @@ export class Uploads {
     let begun = await replicator.begin({ needs, hasBytes: true });
     const bucketDeletionId = buckets.deleted.lastId(bucket);
     const follows = this.followed(bucket);
-    // Wait for peers: default encryption may have just been enabled through another node.
-    if (!keyring.isEmpty && !keySelector.isRequired(bucket)) await begun.silent;
     const upload = await this.prepare(object, body, begun);
 
     const onReceived = (received: NewVersion) => {

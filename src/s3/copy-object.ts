@@ -4,7 +4,6 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { hasherOf } from "../core/hashing/hashers.ts";
 import { asTransfer } from "../core/memory/transfers.ts";
-import { hasCustomerKey } from "../encryption/hashes.ts";
 import { checkNow, needsContent, validatorsOf } from "../http/transfer/preconditions.ts";
 import { withVersion } from "../iam/policy/actions.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
@@ -186,21 +185,12 @@ async function planCopy(exchange: S3Exchange) {
 async function tryCopy(exchange: S3Exchange): Promise<"answered" | "overtaken"> {
   const { context } = exchange;
   const { source, object, algorithm } = await planCopy(exchange);
-  const { headers, tags, edits } = object;
-  const asking = uploaderOf(exchange);
-  const hasMasterKey = source.details.encryption && !hasCustomerKey(source);
+  const { tags, edits } = object;
   const sourceKey = customerKeyIn(exchange, SOURCE_KEY_HEADERS);
-  const uploader = {
-    ...asking,
-    sourceKey,
-    requested: asking.requested ?? (hasMasterKey ? ("master" as const) : undefined),
-  };
+  const uploader = { ...uploaderOf(exchange), sourceKey };
   // An add-only access key may get an existing object with identical content instead.
   const confirm = (id: string) => {
-    confirmEncryption(
-      exchange,
-      hasMasterKey && !asking.requested ? { details: { ...source.details, headers } } : undefined,
-    );
+    confirmEncryption(exchange);
     if (!onlyAdds(exchange, object)) confirmAhead(exchange, { ...source, ...object, id }, tags);
   };
   let stopKeepAlive: (() => void) | undefined;

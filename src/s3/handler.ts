@@ -17,7 +17,7 @@ import { admitRead } from "./auth/admit-read.ts";
 import { senderOf } from "./auth/authenticate.ts";
 import { checkAccess, checkNewObject, conditionValuesOf } from "./auth/check-access.ts";
 import { redirectToConsole } from "./browser-redirect.ts";
-import { answerPreflight, ruleFor, setCorsHeaders } from "./buckets/cors.ts";
+import { answerPreflight, mayBeSigned, ruleFor, setCorsHeaders } from "./buckets/cors.ts";
 import { checkAclHeaders } from "./buckets/public-access.ts";
 import type { Operation, S3Exchange } from "./context.ts";
 import { admitDeletions } from "./delete-objects.ts";
@@ -81,7 +81,13 @@ async function answer(context: S3Context, http: IncomingMessage, response: Serve
   }
   if (redirectToConsole(context, request, response)) return;
   // Errors need CORS headers too, or a page can't tell a refusal from a node that is down.
-  const rule = ruleFor(context, request.bucket, request.method, http.headers.origin);
+  const isSigned = mayBeSigned(request, http.headers.authorization !== undefined);
+  const rule = ruleFor(context, {
+    bucket: request.bucket,
+    method: request.method,
+    origin: http.headers.origin,
+    isSigned,
+  });
   if (rule) setCorsHeaders(response, rule, http.headers.origin as string);
   checkLength(request.key);
   if (request.bucket === "" && request.key !== "")

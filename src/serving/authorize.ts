@@ -3,6 +3,7 @@ import { type Caller, withConditions } from "../access/caller.ts";
 import type { ListFilter } from "../access/list-filter.ts";
 import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
+import { ANY_PREFIX } from "../core/grants.ts";
 import type { ConditionValues, Question } from "../iam/policy/evaluate.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
 import { HEADER } from "../peer/protocol.ts";
@@ -79,19 +80,35 @@ export function checkExpiring(
   access.check(req, { action: "s3:DeleteObject", bucket, scope: name, unlessDenied: true });
 }
 
-/** Returns what one list on the main port may show. Throws if that is nothing. */
+export function onlyForWriters(): CaskError {
+  return new CaskError("FORBIDDEN", "deleted and overwritten objects are shown only to keys that may restore them");
+}
+
+/**
+ * Filtered for a reader, the past would look wrong. With versioning, the noncurrent versions give the right picture.
+ */
+export function mayListPast({ access, objects }: ObjectExchange["context"], caller: Caller, bucket: string): boolean {
+  return objects.buckets.hasVersioning(bucket) || access.mayUndo(caller, bucket, ANY_PREFIX);
+}
+
+/**
+ * Returns what one list on the main port may show. Throws if that is nothing. A list of the `past` has the deleted
+ * objects, or those of an earlier time.
+ */
 export function admitList(
-  { context: { access }, req }: Omit<ObjectExchange, "res">,
+  { context, req }: Omit<ObjectExchange, "res">,
   bucket: string,
-  kind: "current" | "past",
+  kind: "current" | "versions" | "past",
   list: Pick<ConditionValues, "prefix" | "delimiter">,
 ): ListFilter {
+  const { access } = context;
   const caller = withConditions(access.callerOf(req), list);
   const question: Question =
-    kind === "past"
+    kind !== "current"
       ? { action: "s3:ListBucketVersions", bucket, ...NEVER_PUBLIC }
       : { action: "s3:ListBucket", bucket };
   access.admit(req, caller, question);
+  if (kind === "past" && !mayListPast(context, caller, bucket)) throw onlyForWriters();
   return access.listFilter(caller, question);
 }
 

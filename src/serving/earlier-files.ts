@@ -97,9 +97,7 @@ export async function restoreInParts(
 ): Promise<ObjectVersion> {
   const isEncrypted = hasCustomerKey(source);
   const { bucket, name, sizeBytes, details } = isEncrypted ? asStored(source) : source;
-  const how: EncryptionOptions = isEncrypted
-    ? { encrypted: details.encryption }
-    : { requested: details.encryption && "master" };
+  const how: EncryptionOptions = isEncrypted ? { encrypted: details.encryption } : {};
   const { type, headers, metadata, tags } = source.details;
   const acl = objects.buckets.allowedAcl(bucket, source.details.acl);
   const file = { bucket, name, type, headers, metadata, acl, tags, copyOf, uploader, via: "Copy" } as const;

@@ -170,16 +170,6 @@ describe("a bucket policy", () => {
     expect(await statuses(BOSS, "GET /docs?policy")).toEqual([404]);
   });
 
-  test("includes the bucket ACL for mc, and for no other client", async () => {
-    const asMc = { "user-agent": "MinIO (linux; amd64) minio-go/v7.0.90 mc/RELEASE.2025-08-13T08-35-41Z" };
-    await node.s3(BOSS, "PUT /docs?acl", "", { "x-amz-acl": "public-read" });
-    expect(await statuses(BOSS, "GET /docs?policy", "DELETE /docs?policy")).toEqual([404, 204]);
-    expect(await servedTo({})).toBe(2);
-    expect((await node.s3(BOSS, "GET /docs?policy", "", asMc)).body).toContain("arn:aws:s3:::docs/*");
-    await node.s3(BOSS, "DELETE /docs?policy", "", asMc);
-    expect(await servedTo({})).toBe(0);
-  });
-
   test("admits by the referer, and share links are signed then", async () => {
     await set(allow("GetObject", "docs/*", { StringLike: { "aws:Referer": "https://shop.example/*" } }));
     expect(await servedTo({ referer: "https://shop.example/a" })).toBe(2);

@@ -62,6 +62,16 @@ describe("a restore", () => {
     await node.stop();
     node = await startPolicyNode(settings);
   }
+  /** Returns the function that restarts the node with its first master key. What it has stored by then is plaintext. */
+  async function startWithoutMasterKey() {
+    const root = await folders.make();
+    const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "0" };
+    await loseDisk(disk);
+    return async () => {
+      await node.stop();
+      node = await startPolicyNode({ ...disk, CASK_ENCRYPTION_KEYS: randomBytes(32).toString("base64") });
+    };
+  }
 
   test.each([
     ["a Deny", [PUBLIC, NO_PAY], [PUBLIC], { logo: 200, "pay/1": 403, new: 200 }],
@@ -142,9 +152,10 @@ describe("a restore", () => {
   });
 
   test("with --replace leaves objects alone that were only re-encrypted since", async () => {
-    await loseDisk({ CASK_ENCRYPTION_KEYS: randomBytes(32).toString("base64") });
+    const addMasterKey = await startWithoutMasterKey();
     await fill();
     const run = await backup();
+    await addMasterKey();
     await node.http(BOSS, `POST ${pathTo("encryption")}`);
     await run({ replace: true });
     expect((await node.s3(BOSS, "HEAD /docs/logo")).headers["x-amz-server-side-encryption"]).toBe("AES256");
@@ -165,10 +176,11 @@ describe("a restore", () => {
   });
 
   test("without the master key names the objects that need one, and restores the rest", async () => {
-    await loseDisk({ CASK_ENCRYPTION_KEYS: randomBytes(32).toString("base64") });
+    const addMasterKey = await startWithoutMasterKey();
     const rule =
       "<Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>";
     for (const line of ["PUT /archive", "PUT /archive/earlier", "PUT /docs/plain"]) await must(line);
+    await addMasterKey();
     await must(
       "PUT /archive?encryption",
       `<ServerSideEncryptionConfiguration>${rule}</ServerSideEncryptionConfiguration>`,

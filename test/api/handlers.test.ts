@@ -5,7 +5,7 @@ import { getLocal } from "../../src/api/nodes/get-replica.ts";
 import { blobsOf } from "../../src/api/objects/action-result.ts";
 import { cacheError } from "../../src/api/objects/cache.ts";
 import { cockatielHandler } from "../../src/api/objects/cockatiel.ts";
-import { answerShare, checkLink } from "../../src/api/objects/share.ts";
+import { answerShare, findShared } from "../../src/api/objects/share.ts";
 import { examplesFor } from "../../src/api/operators/key-examples.ts";
 import { answerOrphans } from "../../src/api/operators/orphans.ts";
 import { type ListPage, pageByName, sortedPage } from "../../src/console/objects/long-lists.ts";
@@ -207,7 +207,7 @@ test.each([
 ])("a link for %s is valid for exactly that time", async (time, ms) => {
   const clock = new ManualClock(0);
   const key = { name: "app", secret: "s" };
-  const file = { bucket: "docs", name: "a/../b", details: {} };
+  const file = { bucket: "docs", name: "a/../b", details: { sha1: "abc", modifiedMs: 0 } };
   const { res, sent } = response();
   const access = {
     keyFor: ({ method }: IncomingMessage) => method && key,
@@ -231,9 +231,9 @@ test.each([
   expect(pathname).toBe("/files/docs/a%2F..%2Fb");
   expect(Date.parse(expires)).toEqual(ms);
   await clock.advance(ms - 1);
-  checkLink({ context, req: request("GET") }, file, searchParams);
+  await findShared({ context, req: request("GET") }, file, searchParams);
   await clock.advance(1);
-  expect(() => checkLink({ context, req: request("GET") }, file, searchParams)).toThrow("has expired");
+  await expect(findShared({ context, req: request("GET") }, file, searchParams)).rejects.toThrow("has expired");
 });
 
 describe("a signature", () => {

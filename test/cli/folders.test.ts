@@ -78,12 +78,21 @@ test("deletes a folder only after a yes, and restores it", async () => {
   answer("y\n");
   expect(await cask("rm -r old/a")).toEqual([
     "old/a/  deleted 2 objects with 2 bytes",
-    "cask undelete old/a/ restores them",
+    expect.stringMatching(/^cask rollback old\/a\/ --to \S+ --until \S+ restores them$/),
   ]);
   expect(await namesIn("old")).toEqual(["ab"]);
   await cask("rm -r --yes old");
   expect(await cask("undelete old/a/")).toEqual(["old/a/  restored 2 objects with 2 bytes"]);
   expect(await namesIn("old")).toEqual(["a/1", "a/b/2"]);
+});
+
+test("advises a command that undoes only this deletion", async () => {
+  for (const name of ["site/page", "site/withdrawn"]) await store(`web/${name}`, "x");
+  await cask("rm web/site/withdrawn");
+  const advice = (await cask("rm -r --yes web/site")).at(-1) as string;
+  await store("web/site/later", "x");
+  await cask(`${advice.replace(/^cask | restores them$/g, "")} --yes`);
+  expect(await namesIn("web")).toEqual(["site/later", "site/page"]);
 });
 
 test.each([

@@ -7,7 +7,6 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
-import { sendSigned } from "../support/s3/signed-request.ts";
 
 const SECRET = "-se:cr@t/%41";
 const SETTINGS = {
@@ -138,10 +137,13 @@ test("the old forms of mc policy open and close a bucket, and keep its Deny", as
   expect(JSON.parse(await ok("policy get-json B")).Statement).toEqual([deny]);
 });
 
-test("mc anonymous sees and closes a bucket that its ACL makes public", async () => {
+test("mc anonymous sees and closes a bucket that the console has made public", async () => {
   await ok("cp ~/a.txt B/a");
-  const publication = { method: "PUT", path: `/${bucket}?acl`, body: "", headers: { "x-amz-acl": "public-read" } };
-  await sendSigned(node.s3Url, publication, { name: "root", secret: SECRET });
+  await fetch(`${node.url}/files/${bucket}/?settings=access`, {
+    method: "POST",
+    headers: { authorization: `Bearer ${SECRET}` },
+    body: new URLSearchParams({ public: "all", confirmed: "yes" }),
+  });
   expect(await ok("anonymous list B")).toBe(`${bucket}/* => readonly\n`);
   await ok("anonymous set none B");
   expect(await anonymous("a")).toBe(403);

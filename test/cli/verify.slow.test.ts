@@ -22,8 +22,7 @@ const folders = new TemporaryFolders();
 let root: string;
 let node: StartedNode;
 let s3: S3.S3Client;
-beforeEach(async () => {
-  root = await folders.make();
+async function start(more = {}): Promise<void> {
   const [gossipPort] = await freePorts(1);
   node = await startNode({
     CASK_BACKEND: "disk",
@@ -32,9 +31,21 @@ beforeEach(async () => {
     CASK_S3_API_PORT: "0",
     CASK_GOSSIP_PORT: String(gossipPort),
     CASK_CLUSTER_SECRET: SECRET,
-    CASK_ENCRYPTION_KEYS: randomBytes(32).toString("base64"),
+    CASK_STATE_DIR: root,
+    ...more,
   });
   s3 = s3ClientFor(node.s3Url as string);
+}
+
+async function addMasterKey(): Promise<void> {
+  s3.destroy();
+  await node.stop();
+  await start({ CASK_ENCRYPTION_KEYS: randomBytes(32).toString("base64") });
+}
+
+beforeEach(async () => {
+  root = await folders.make();
+  await start();
   await s3.send(new S3.CreateBucketCommand({ Bucket, ObjectLockEnabledForBucket: true }));
   await put("source");
 });
@@ -99,11 +110,12 @@ async function storeDamaged(store: () => Promise<unknown>, offset: number): Prom
 
 test("intact versions of all kinds are good, and delete markers are not counted", async () => {
   await copy();
-  await copy({ ServerSideEncryption: "AES256" });
   await copyAsPart();
   await put("empty", { Body: Buffer.alloc(0) });
   await put("large", { Body: randomBytes(3_000 * KIB) });
   await fetch(`${node.url}/files/docs/plain-http`, { method: "PUT", body: "text" });
+  await addMasterKey();
+  await copy();
   await s3.send(new S3.DeleteObjectCommand({ Bucket, Key: "source" }));
 
   expect(await verify()).toMatchObject({ exitCode: 0, lines: ["checked 7 versions: 7 good, 0 damaged, 0 unknown"] });
@@ -145,7 +157,8 @@ test("a version stays damaged if its quarantined file was removed", async () => 
 
 test("a noncurrent, encrypted copy with wrong bytes is listed with its version id", async () => {
   await put("source", { Body: withStrayFooter(CONTENT, 300 * KIB, Date.now()) });
-  const { VersionId } = await copy({ ServerSideEncryption: "AES256" });
+  await addMasterKey();
+  const { VersionId } = await copy();
   await put("copy");
 
   const { lines } = await verify(["docs/copy"]);

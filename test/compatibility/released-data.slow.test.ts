@@ -99,7 +99,12 @@ test.each(firstOrAll(1, ["encrypted", "plain"]))(
     const replacement = await Server.start(CASK, await folders.make(), env);
     Object.assign(replacement.cliVariables, password);
     await replacement.cask("restore", target, "--keys");
-    expect(await observe(replacement)).toEqual(observed);
+    // The replacement has a master key from its start, so it encrypts the versions that were plaintext too.
+    const encrypted = Object.entries(observed).map(([path, seen]) => {
+      const isVersion = typeof seen === "object" && seen !== null && "etag" in seen;
+      return [path, isVersion ? { "x-amz-server-side-encryption": "AES256", ...seen } : seen];
+    });
+    expect(await observe(replacement)).toEqual(Object.fromEntries(encrypted));
   },
 );
 

@@ -66,6 +66,7 @@ const SETTINGS: SettingsPage = {
   files: 0,
   bytes: 0,
   keepMs: 604_800_000,
+  hasHistory: true,
   openedBy: null,
   s3Origins: [],
   webhooks: [],
@@ -112,6 +113,7 @@ test.each<[string, Partial<ObjectsPage>]>([
     maxUploadBytes: 9,
     summary: SUMMARY,
     mayInspect: false,
+    hasHistory: true,
   };
   expect(textOf(await objectsPage({ ...page, ...more }))).toMatchSnapshot();
 });

@@ -54,6 +54,13 @@ async function start(CASK_ENCRYPTION_KEYS: string, more = {}) {
   s3 = clientOf("boss");
 }
 
+/** Begins anew, for a test that needs plaintext. */
+async function startWithoutKey() {
+  root = await folders.make();
+  await start("");
+  await s3.createBucket({ Bucket });
+}
+
 beforeEach(async () => {
   root = await folders.make();
   await start(OLD);
@@ -127,7 +134,19 @@ test("every list and the feed show the hashes of the plaintext, which no disk ha
   expect(await read("a", { Range: "bytes=70000-140000" })).toBe(Body.slice(70_000, 140_001));
   await s3.copyObject({ ...at("copy"), CopySource: "docs/a" });
   await expectHidden();
-  await s3.putObject({ ...at("plain"), Body });
+});
+
+test("with a master key, every new object is encrypted, whichever way it comes", async () => {
+  await s3.putObject({ ...at("a"), Body: LARGE });
+  await putInParts("parts");
+  await http("PUT", "/files/docs/http", Body);
+  const { UploadId } = await s3.createMultipartUpload(at("copy"));
+  const part = { ...at("copy"), UploadId, PartNumber: 1 };
+  const { CopyPartResult } = await s3.uploadPartCopy({ ...part, CopySource: "docs/a" });
+  await s3.completeMultipartUpload({ ...part, MultipartUpload: { Parts: [{ ...part, ETag: CopyPartResult?.ETag }] } });
+  for (const name of ["a", "parts", "http", "copy"]) expect(await s3.headObject(at(name))).toMatchObject(SSE);
+  await expectHidden();
+  await http("PUT", `/file/sha1:${hash("sha1", MARKER)}/`, MARKER);
   expect(await filesWith(root, MARKER)).not.toEqual([]);
 });
 
@@ -142,6 +161,8 @@ test("conditions use the ETag of the plaintext, also while equal bytes replace t
 });
 
 test("a key that only adds may repeat an upload, but a plain object does not count as an encrypted one", async () => {
+  await startWithoutKey();
+  await s3.putObject({ ...at("plain"), Body });
   await start(OLD, { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" });
   await http(
     "POST",
@@ -149,7 +170,7 @@ test("a key that only adds may repeat an upload, but a plain object does not cou
     JSON.stringify({ name: "camera", buckets: "docs", right: "add", key_secret: "secret-of-camera" }),
   );
   const add = (name: string, how: object) => codeOf(clientOf("camera").putObject({ ...at(name), Body, ...how }));
-  for (const [name, how] of Object.entries({ SSE, OWN, plain: {} })) {
+  for (const [name, how] of Object.entries({ SSE, OWN, byDefault: {} })) {
     expect(await add(name, how)).toBe("");
     expect(await add(name, how)).toBe("");
     expect(await add(name, { ...how, Body: "x" })).toBe("AccessDenied");
@@ -181,9 +202,10 @@ test("an archive with an SSE-C object is refused before it begins", async () => 
   expect(await http("GET", "/files/docs/?archive")).toEqual({ status: 400, text: expect.stringContaining("docs/own") });
 });
 
-test("an upload that began before the bucket's default takes no plain part", async () => {
+test("an upload that began before the first master key takes no plain part", async () => {
+  await startWithoutKey();
   const { UploadId } = await s3.createMultipartUpload(at("a"));
-  await encryptBucket();
+  await start(OLD);
   await expect(s3.uploadPart({ ...at("a"), UploadId, PartNumber: 1, Body: MARKER })).rejects.toThrow("start it again");
   await expectHidden();
 });
@@ -201,7 +223,9 @@ test("CASK_ENCRYPT_ALL binds the cache and blobs until it is removed, and limits
 });
 
 test("`cask encrypt` changes nothing that clients see, and frees the old key", async () => {
+  await startWithoutKey();
   await s3.putObject({ ...at("plain"), Body, Tagging: "a=b" });
+  await start(OLD);
   await s3.putObject({ ...at("empty"), Body: "", ...SSE });
   await s3.putObject({ ...at("own"), Body, ...OWN });
   await putInParts("parts", SSE);
@@ -230,6 +254,7 @@ async function purge() {
 }
 
 test("`cask encrypt` keeps noncurrent and locked versions, and a purge leaves neither plaintext nor hashes", async () => {
+  await startWithoutKey();
   await keepVersions();
   await s3.putObjectLockConfiguration({ Bucket, ObjectLockConfiguration: { ObjectLockEnabled: "Enabled" } });
   await s3.putObject({ ...at("filler"), Body: Body.repeat(3), ...OWN });
@@ -237,6 +262,7 @@ test("`cask encrypt` keeps noncurrent and locked versions, and a purge leaves ne
   await putInParts("a");
   await s3.deleteObject(at("a"));
   await s3.createMultipartUpload(at("unfinished"));
+  await start(OLD);
   const { cursor } = JSON.parse((await http("GET", "/files/docs/?events")).text);
   const { Versions } = await s3.listObjectVersions({ Bucket });
   expect(await cask("encrypt")).toMatch(/encrypted 2 .*uploads without this key: 1/s);
@@ -249,8 +275,10 @@ test("`cask encrypt` keeps noncurrent and locked versions, and a purge leaves ne
 });
 
 test("re-encrypted versions survive lost blobs with an earlier backup, lost metadata, and a lost cluster", async () => {
+  await startWithoutKey();
   await keepVersions();
   await s3.putObject({ ...at("a"), Body: LARGE });
+  await start(OLD);
   await putInParts("parts", SSE);
   const target = await folders.make();
   await cask("backup", target);

@@ -101,7 +101,7 @@ test("bucket settings apply to new requests", async () => {
   expect((await anonymous("/data/open/denied")).code).toBe("AccessDenied");
   await s3("PUT", "/public/a", "public");
   expect((await anonymous("/public/a")).body).toBe("public");
-  await until("encrypt-all has ended", async () => !(await s3("PUT", "/data/a", "a")).headers[SSE]);
+  await until("encrypt-all has ended", async () => (await main("POST", "/", "a blob")).status === 200);
   await s3("PUT", "/settings/logs/a", "a");
   const { headers } = await s3("GET", "/settings/logs/a", "", { origin: "https://app.example" });
   expect(headers).toMatchObject({

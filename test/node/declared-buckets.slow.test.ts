@@ -22,7 +22,7 @@ async function start(folder: string, settings: Record<string, string>) {
   return { ...node, send, statusesOf };
 }
 
-test("a start creates what is missing, opens only the declared folders, and deletes nothing", async () => {
+test("a start creates what is missing, keeps only the declared folders open, and deletes nothing", async () => {
   const folder = await folders.make();
   let node = await start(folder, { CASK_BUCKETS: "plain", CASK_PUBLIC_FOLDERS: "site/img" });
   try {
@@ -33,9 +33,13 @@ test("a start creates what is missing, opens only the declared folders, and dele
       await node.stop();
       node = await start(folder, { CASK_BUCKETS: "later", CASK_PUBLIC_FOLDERS: "site/docs:download" });
       expect(textsIn(await node.send("GET", "/"), "Name")).toEqual(["later", "plain", "site"]);
-      expect(await node.statusesOf(...paths, "/site?prefix=docs/")).toEqual([403, 200, 403, 200, 200]);
-      expect(JSON.parse((await node.send("GET", "/site?policy")).body).Statement).toHaveLength(4);
+      expect(await node.statusesOf(...paths, "/site?prefix=docs/")).toEqual([403, 403, 403, 200, 200]);
+      expect(JSON.parse((await node.send("GET", "/site?policy")).body).Statement).toHaveLength(3);
     }
+    await node.stop();
+    node = await start(folder, {});
+    expect(await node.statusesOf(...paths)).toEqual([403, 403, 403, 403]);
+    expect((await node.send("GET", "/site/docs/a")).status).toBe(200);
   } finally {
     await node.stop();
   }
@@ -100,7 +104,13 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
       hasGossip: true,
       replicator: { provides: () => isComplete, read: async (query: () => unknown) => query() },
       objects: {
-        buckets: { assertIntact: jest.fn(), exists: () => false, settings: () => settings },
+        buckets: {
+          assertIntact: jest.fn(),
+          exists: () => false,
+          deleted: { named: () => [] },
+          withPolicy: () => [],
+          settings: () => settings,
+        },
         bucketRequests: { set },
       },
       clock: { nowMs: () => time.ms, wallMs: () => 1 },

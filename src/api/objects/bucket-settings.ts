@@ -3,6 +3,7 @@ import { TTL_MAX_SECONDS } from "../../buckets/setting-values.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
+import { authorize } from "../../serving/authorize.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 
 export function settingsJson({ objects }: ObjectApiContext, bucket: string) {
@@ -48,5 +49,8 @@ async function keepIn({ context, req }: Pick<ObjectExchange, "context" | "req">,
     throw new CaskError("BAD_REQUEST", `keep: expected a number of seconds up to ${TTL_MAX_SECONDS}, or null`);
   }
   await bucketRequests.describe(bucket); // the former period must be current
+  // A shorter period erases history as a purge does, which a node without access keys also leaves to operators.
+  const mayShorten = seconds === null || 1_000 * seconds < history.keepMs(bucket);
+  if (mayShorten && context.access.isOpen) authorize(context, req, {});
   return history.keepSetting(bucket, seconds);
 }

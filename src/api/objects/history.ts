@@ -10,7 +10,7 @@ import type { ChangedObject, EarlierObject } from "../../metadata/store/versions
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { AS_OF, VERSION_ID } from "../../protocol/files.ts";
-import { admitList } from "../../serving/authorize.ts";
+import { admitList, onlyForWriters } from "../../serving/authorize.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 import { ofDeletedBucket, timeIn } from "../../serving/earlier-files.ts";
 
@@ -33,7 +33,9 @@ export async function findEarlier(
   const found = await (id === null
     ? history.findAt(bucket, name, timeIn(query), listingSignal(res, context.clock))
     : history.findKept({ bucket, name, id }));
-  if (!context.access.history.mayRead(context.access.callerOf(req), found)) throw ofDeletedBucket();
+  const caller = context.access.callerOf(req);
+  if (!context.access.history.mayRead(caller, found)) throw ofDeletedBucket();
+  if (found.state !== "live" && !context.access.mayUndo(caller, bucket, name)) throw onlyForWriters();
   return { ...found, expiresMs: null };
 }
 
@@ -58,7 +60,10 @@ export async function listHistory(
   };
   const times = { now: isoOf(context.objects.backups.wallMs()), kept_since: isoOf(history.keptSinceMs(bucket)) };
   const from = below ? after : keyAfter(after, prefix, delimiter);
-  const visible = admitList({ context, req }, bucket, "past", { prefix, delimiter });
+  const visible = admitList({ context, req }, bucket, query.has("versions") ? "versions" : "past", {
+    prefix,
+    delimiter,
+  });
   // A short page could end at a key inside a common prefix, and a policy may allow only listings that hide such keys.
   const budget = query.has("versions") || delimiter !== "" ? undefined : new ScanBudget(context.clock);
   const asked = { prefix, delimiter, from, limit, budget, signal: listingSignal(res, context.clock) };

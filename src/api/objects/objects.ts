@@ -32,7 +32,7 @@ import { countUpload } from "../../serving/measure.ts";
 import { asksForHistory, findEarlier } from "./history.ts";
 import { answerBucket } from "./list-objects.ts";
 import { answerUpload } from "./multipart.ts";
-import { checkLink } from "./share.ts";
+import { findShared } from "./share.ts";
 
 /** Headers of an upload that are sent with each download. */
 const KEPT_HEADERS = ["cache-control", "content-disposition", "content-encoding", "content-language"];
@@ -105,10 +105,9 @@ export async function answerPublic(
     const download = { req, caller: context.access.callerOf(req), bucket: location.bucket, scope: location.name };
     return sendCurrentObject(exchange, await publicObject(context, { ...download, action: "s3:GetObject" }, refusal));
   }
-  checkLink(exchange, location, query);
   // No cache may serve it after the link has expired, and a page must not pass the link on.
   const headers = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };
-  return sendObject(exchange, await context.objects.find(location.bucket, location.name), { headers });
+  return sendObject(exchange, await findShared(exchange, location, query), { headers });
 }
 
 /** Rejects unknown `X-Cask-` headers. If they were ignored, a mistyped expiry would keep the object for ever. */

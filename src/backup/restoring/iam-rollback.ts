@@ -10,8 +10,9 @@ import type { RestoreRun } from "./restore-run.ts";
  * a repetition does only what is still to be done.
  *
  * The order keeps every step within what the cluster or the state allows. Keys that the state lacks go first, before a
- * policy of theirs can get a wider text. A key returns only once its policies have. Other policies that the state lacks
- * go last, because the cluster refuses to remove one that is attached.
+ * policy of theirs can get a wider text. So do the keys that a change of a policy would give a mixture of both, see
+ * `wouldBeMixed`. A key returns only once its policies have. Other policies that the state lacks go last, because the
+ * cluster refuses to remove one that is attached.
  */
 export class IamRollback {
   private readonly run: RestoreRun;
@@ -35,12 +36,15 @@ export class IamRollback {
       if (saved.keys.has(name) || !this.keys.has(name)) continue;
       if (await this.remove(`the access key ${name}`, { kind: "removeKey", name })) this.forget(name);
     }
-    for (const policy of saved.policies.values()) await this.restorePolicy(policy);
+    const changed = await this.changedPolicies();
     const added = [...this.policies.keys()].filter((name) => !saved.policies.has(name));
     // If a saved key has a policy that the state does not store, it means the built-in one, which the cluster has
     // overridden.
     const attached = new Set([...saved.keys.values()].flatMap(({ policies = [] }) => policies));
-    for (const name of added) if (attached.has(name)) await this.removePolicy(name);
+    const overriding = added.filter((name) => attached.has(name));
+    await this.withdrawMixedKeys(new Set([...changed.map(({ name }) => name), ...overriding]));
+    for (const policy of changed) await this.restorePolicy(policy);
+    for (const name of overriding) await this.removePolicy(name);
     for (const key of saved.keys.values()) await this.restoreKey(key);
     for (const name of added) if (!attached.has(name)) await this.removePolicy(name);
   }
@@ -68,14 +72,48 @@ export class IamRollback {
     if (refusal) throw new CaskError("BAD_REQUEST", `nothing was restored, because ${refusal.message}`);
   }
 
+  private async changedPolicies(): Promise<SealedPolicy[]> {
+    const changed: SealedPolicy[] = [];
+    for (const policy of this.saved.policies.values()) {
+      const present = this.policies.get(policy.name);
+      // If the node can't decrypt the saved text, the attempt to store it reports that.
+      const isSame = present && (await this.run.sender.haveSameText(policy, present).catch(() => false));
+      if (!isSame) changed.push(policy);
+    }
+    return changed;
+  }
+
+  /** Removes keys until `restoreKey` brings them back. The policies of a key that stays must not change. */
+  private async withdrawMixedKeys(changing: ReadonlySet<string>): Promise<void> {
+    if (this.run.isDry) return;
+    for (const key of [...this.keys.values()]) {
+      const policies = this.policiesOf(key).filter((name) => changing.has(name));
+      if (!this.keys.has(key.name) || !this.wouldBeMixed(key, policies.length)) continue;
+      if (await this.send(`the access key ${key.name}`, { kind: "removeKey", name: key.name })) this.forget(key.name);
+      else for (const name of policies) this.failedPolicies.add(name);
+    }
+  }
+
+  private policiesOf({ policies = [], account }: SealedKey): readonly string[] {
+    return account ? (this.keys.get(account.parent)?.policies ?? []) : policies;
+  }
+
+  /**
+   * Only an unchanged key with one changing policy goes from the cluster's rights to the state's in one step. A key
+   * that differs would get the saved text of a policy that it did not have then. With two changing policies, it would
+   * have the Allow of one side without the Deny of the other.
+   */
+  private wouldBeMixed(key: SealedKey, changingCount: number): boolean {
+    return changingCount > 1 || (changingCount === 1 && !isSameKey(key, this.saved.keys.get(key.name)));
+  }
+
   private async removePolicy(name: string): Promise<void> {
+    if (this.failedPolicies.has(name)) return;
     if (!(await this.remove(`the policy ${name}`, { kind: "removePolicy", name }))) this.failedPolicies.add(name);
   }
 
   private async restorePolicy(policy: SealedPolicy): Promise<void> {
-    const present = this.policies.get(policy.name);
-    // If the node can't decrypt the saved text, the attempt to store it reports that.
-    if (present && (await this.run.sender.haveSameText(policy, present).catch(() => false))) return;
+    if (this.failedPolicies.has(policy.name)) return;
     const isDone = await this.put(`the policy ${policy.name}`, { kind: "putPolicy", policy });
     if (!isDone) this.failedPolicies.add(policy.name);
   }

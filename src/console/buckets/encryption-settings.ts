@@ -19,7 +19,7 @@ export const ENCRYPTION_SECTION: SettingsSection = {
     if (isEncrypted) return `New objects are encrypted with ${masterKey}.`;
     if (encryptsAll) return "This server encrypts the new objects of every bucket.";
     if (hasEncryptedDisks) return "CASK_ENCRYPTED_DISKS declares that the disks are encrypted.";
-    return "An object is encrypted only if its upload asks for it.";
+    return "An object is encrypted only if its upload brings a key (SSE-C).";
   },
   editor(page, fields, save) {
     if (!page.hasMasterKey && !page.settings.isEncrypted)

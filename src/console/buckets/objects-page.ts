@@ -19,8 +19,10 @@ export interface ObjectsPage extends Pick<ObjectTable, "bucket" | "entries" | "m
   /** The bucket's properties, or null if the viewer may not see its settings. */
   readonly summary: BucketSummary | null;
   readonly mayAdd: boolean;
-  /** Whether the request may see deleted objects. */
+  /** Whether the request may list versions. */
   readonly mayInspect: boolean;
+  /** Whether it may also see deleted objects, and earlier times. */
+  readonly hasHistory: boolean;
 }
 
 export interface ObjectSearch {
@@ -71,7 +73,7 @@ export function replicaTable(copies: FoundReplicas["copies"]): Html {
 }
 
 export async function objectsPage(page: ObjectsPage): Promise<Html> {
-  const { bucket, prefix, entries, order, next, isDeleted, mayAdd, mayWrite, mayInspect, summary } = page;
+  const { bucket, prefix, entries, order, next, isDeleted, mayAdd, mayWrite, mayInspect, hasHistory, summary } = page;
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   const text = prefix.slice(folder.length);
   const linkTo = (sort: SortOrder) => query({ prefix, sort, ...(isDeleted ? { deleted: "" } : {}) });
@@ -80,7 +82,7 @@ export async function objectsPage(page: ObjectsPage): Promise<Html> {
   const empty = isDeleted ? "There are no deleted objects that can be restored." : "There are no objects here.";
   return html`
 ${heading(html`<a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)}`, { text, isAnywhere: text === "", within: { bucket, folder } })}
-${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted objects" : "Objects", summary !== null)}
+${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted objects" : "Objects", { hasHistory, hasSettings: summary !== null })}
 ${summary && html`<p class="badges">${bucketBadges(summary)}</p>`}
 ${mayAdd && !isDeleted && uploadSection(page)}
 <section id="files" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}">
@@ -94,12 +96,11 @@ export function bucketTabs(
   bucket: string,
   prefix: string,
   current: "Objects" | "Deleted objects" | "History" | "Settings",
-  hasSettings = true,
+  { hasHistory = true, hasSettings = true },
 ): Html {
   const tabs = {
     Objects: query({ prefix }),
-    "Deleted objects": query({ prefix, deleted: "" }),
-    History: query({ prefix, as_of: "" }),
+    ...(hasHistory && { "Deleted objects": query({ prefix, deleted: "" }), History: query({ prefix, as_of: "" }) }),
     ...(hasSettings && { Settings: "?settings" }),
   };
   const links = Object.entries(tabs).map(

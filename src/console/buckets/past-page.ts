@@ -55,7 +55,7 @@ export function pastPage(page: PastPage): Html {
   const isBeforeHistory = !isPresent && atMs < keptSinceMs;
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder, chosen)}</h1></div>
-${bucketTabs(bucket, folder, "History", hasSettings)}
+${bucketTabs(bucket, folder, "History", { hasSettings })}
 ${moments.length > 0 && momentSection(page)}
 <section id="past" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}" data-at="${at}">
 ${timeForm(page)}

@@ -52,7 +52,7 @@ export function settingsPage(page: SettingsPage): Html {
     "Uploads fail, and this page shows the safe substitutes that apply. The log says what to do.";
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / <a href="${pathTo("bucket", bucket)}">${bucket}</a></h1></div>
-${bucketTabs(bucket, "", "Settings")}
+${bucketTabs(bucket, "", "Settings", { hasHistory: page.hasHistory })}
 ${!page.isIntact && html`<p class="notice" data-level="bad">${damageWarning}</p>`}
 ${!sections.some(({ topic }) => topic === refused?.topic) && problemNotice(refused?.problem)}
 ${groups}

@@ -12,6 +12,8 @@ export interface SettingsPage extends BucketTotals {
   readonly isIntact: boolean;
   /** How long overwritten and deleted objects are kept. */
   readonly keepMs: number;
+  /** Whether the viewer may see those. */
+  readonly hasHistory: boolean;
   /** Whether the viewer has an action on the bucket. */
   readonly may: (action: Action) => boolean;
   readonly anonymous: BucketAccess;

@@ -11,6 +11,7 @@ import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 import { withMeaningOf } from "../../iam/policy/minio.ts";
 import { denialsIn, statementsIn } from "../../iam/policy/statement-json.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { mayListPast } from "../../serving/authorize.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 import { checkOwnership, policyChange } from "../../serving/rules/bucket-access.ts";
 import { bucketForm } from "../buckets/buckets-page.ts";
@@ -86,13 +87,14 @@ export async function showSettings(
     ...(await objects.bucketRequests.describe(bucket)),
     isIntact: objects.buckets.hasIntactSettings(bucket),
     keepMs: objects.history.keepMs(bucket),
+    hasHistory: mayListPast(context, caller, bucket),
     may: (action) => access.may(caller, { action, bucket, without, isWhole: true }),
     anonymous: new EffectiveAccess(access, bucket).ofBucket(),
     openedBy: access.isOpen ? "no keys" : openedByKey,
     s3Origins: context.s3Origins,
     webhooks: context.targets.names,
     hasMasterKey: !objects.keyring.isEmpty,
-    encryptsAll: objects.keySelector.clusterEncryptsAll,
+    encryptsAll: objects.keySelector.encryptsObjects,
     hasEncryptedDisks: context.hasEncryptedDisks,
     ...outcome,
   });

@@ -13,6 +13,7 @@ import type { Html } from "../../http/html.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { ScanBudget } from "../../metadata/store/scan-budget.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { mayListPast } from "../../serving/authorize.ts";
 import { type FoundReplicas, findReplicas } from "../../serving/blobs.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 import type { BucketSummary } from "../buckets/badges.ts";
@@ -104,6 +105,7 @@ export async function showObjects(
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
   const permissions = {
     ...permissionsIn(context, caller, bucket, folder),
+    hasHistory: mayListPast(context, caller, bucket),
     mayAdd: access.may(caller, { action: "s3:PutObject", bucket, scope: folder, isNew: true }),
   };
   const summary = access.may(caller, { action: "s3:GetBucketPolicy", bucket })

@@ -172,7 +172,7 @@ async function historyOf(
   { bucket, name }: ObjectLocation,
   signal: AbortSignal,
 ): Promise<ObjectHistory> {
-  const isHidden = access.history.hiddenFrom(withConditions(caller, { prefix: name }));
+  const isHidden = access.versionsHiddenFrom(withConditions(caller, { prefix: name }));
   const { files: versions } = await objects.history.list(bucket, {
     ...onlyKey(name),
     isHidden,

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 
 export interface StatementJson {
+  readonly Sid?: unknown;
   readonly Effect: string;
   readonly Action: string | readonly string[];
   readonly Resource: string | readonly string[];

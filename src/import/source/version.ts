@@ -85,7 +85,7 @@ export class SourceVersion {
   async attributes(report: AttributeReport, stored: Attributes = {}): Promise<Attributes> {
     if (this.listed.attributes) return this.listed.attributes;
     const lock = await this.lock(report, stored);
-    return { ...lock, tags: await this.tags(), acl: this.source.isMinio ? undefined : await this.acl(report) };
+    return { ...lock, tags: await this.tags(), acl: await this.acl(report) };
   }
 
   /**
@@ -181,9 +181,12 @@ export class SourceVersion {
     return { retention: await read("retention", "retention"), legalHold: await read("legalHold", "legal-hold") };
   }
 
-  /** A server may show a grant that it does not apply, so an object stays public only if anybody can really read it. */
+  /**
+   * A server may show a grant that it does not apply, and a proxy in front of it may guard a single folder. So an
+   * object stays public only if anybody can really read it. MinIO has no ACLs.
+   */
   private async acl(report: AttributeReport): Promise<Acl | undefined> {
-    const text = await this.subresource("acl");
+    const text = this.source.isMinio ? undefined : await this.subresource("acl");
     const grants = text === undefined ? [] : grantsIn(text);
     const lost = grants.filter((grant) => grant !== PUBLIC_READ);
     if (lost.length > 0) report.onLostGrants(lost.join(", "));

@@ -1,5 +1,5 @@
 import { withConditions } from "../../access/caller.ts";
-import { ignoresPublicAcls } from "../../buckets/settings.ts";
+import { bucketAclOf, ignoresPublicAcls } from "../../buckets/settings.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import { type Acl, etagOf, type ObjectAttributes, type ObjectVersion } from "../../metadata/object-version.ts";
 import { ALGORITHM, checkEncryption, encryptionChange, KMS } from "../../serving/rules/encryption.ts";
@@ -58,13 +58,13 @@ export const getObjectAcl: Answer = async (exchange) => {
 export const putBucketAcl: Answer = async (exchange) => {
   await mustExist(exchange);
   const acl = await givenAcl(exchange);
-  await changeSettings(exchange, { acl });
+  await changeSettings(exchange, acl === "private" ? { acl, hasReadGrant: undefined } : { hasReadGrant: true });
   sendEmpty(exchange, 200);
 };
 
 export const getBucketAcl: Answer = async (exchange) => {
   const settings = await currentSettings(exchange);
-  const isPublic = settings.acl === "public-read" && !ignoresPublicAcls(settings);
+  const isPublic = bucketAclOf(settings) === "public-read" && !ignoresPublicAcls(settings);
   sendXml(exchange, "AccessControlPolicy", grantsOf(ownerOf(exchange), isPublic));
 };
 
@@ -114,7 +114,7 @@ export const getEncryption: Answer = async (exchange) => {
   const { objects, hasEncryptedDisks } = exchange.context;
   const { isEncrypted, kmsKeyId } = await objects.bucketRequests.settings(exchange.request.bucket);
   // MinIO does not report its automatic encryption as a bucket setting.
-  const showsClusterDefault = objects.keySelector.clusterEncryptsAll && exchange.context.minioCompat !== true;
+  const showsClusterDefault = objects.keySelector.encryptsObjects && exchange.context.minioCompat !== true;
   if (!isEncrypted && !showsClusterDefault && !hasEncryptedDisks)
     throw new S3Error(404, "ServerSideEncryptionConfigurationNotFoundError");
   const rule = {

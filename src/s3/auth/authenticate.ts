@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { S3Context } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
-import { S3Error } from "../errors.ts";
+import { denied, S3Error } from "../errors.ts";
 import { TOKEN } from "../headers.ts";
 import type { S3Request } from "../request.ts";
 import { type Signature, secretFor, verifySignature } from "./signature.ts";
@@ -48,6 +48,10 @@ export function authenticate(
   // Without access keys every credential is valid, and its secret is unknown.
   const signature = access.isOpen ? null : verify(secretOf);
   if (!signature) return { signature, key: access.keyFor(http), session: undefined };
+  // Signatures have whole seconds. The new key may have the secret of the removed one.
+  if (signature.presignedMs !== undefined && signature.presignedMs + 1_000 <= access.removedMs(signature.accessKey)) {
+    throw denied("this URL is dated before its access key was removed: presign it again");
+  }
   noteForAudit(http, { claimedKey: undefined, key: ofToken?.key?.name ?? signature.accessKey });
   return { signature, key: ofToken ? ofToken.key : access.keyOf(signature.accessKey), session: ofToken?.session };
 }

@@ -12,11 +12,12 @@ const CUSTOMER_ALGORITHM = `${ENCRYPTION}-customer-algorithm`;
 
 /** Throws unless the request is authorized. `method` is matched against the bucket's CORS rules. */
 export function checkAccess(exchange: S3Exchange, asked: Asked, method = exchange.request.method): void {
-  const { context, request, signature } = exchange;
+  const { context, request, response, signature } = exchange;
   const { http, isInHost } = request;
   // The secret of `anonymous` is public, so a cross-origin page can sign with it too.
   const isSigned = signature !== null && signature.accessKey !== ANONYMOUS;
-  if (!isSigned && !ruleFor(context, asked.bucket ?? "", method, http.headers.origin)) {
+  if (!isSigned && !ruleFor(context, { bucket: asked.bucket ?? "", method, origin: http.headers.origin, isSigned })) {
+    if (!response.headersSent) response.removeHeader("access-control-allow-origin"); // it only looked signed
     context.browsers.check(
       isInHost ? { method: http.method, headers: { ...http.headers, host: hostOf(request) } } : http,
     );

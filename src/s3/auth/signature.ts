@@ -22,6 +22,8 @@ const KEYS = new SigningKeys();
 export interface Signature {
   readonly accessKey: string;
   readonly chunks: ChunkSigner | null;
+  /** When a URL was presigned. SigV2 does not say. */
+  readonly presignedMs?: number | undefined;
 }
 
 /** Returns a function that finds the secret of an access key, or throws InvalidAccessKeyId. */
@@ -72,8 +74,10 @@ export function verifySignature(
     hostSpellings(request).some((host) => paths().some((path) => attempt(path, { host }).isRight));
   const isUnsorted = () => request.query.has("events") && attempt(canonicalPath(request), { keepsOrder: true }).isRight;
   const hadEmptyHeaders = () => paths().some((path) => attempt(path, { implies: false }).isRight);
-  if (isRight || attempt(request.rawPath).isRight || isRespelled() || isUnsorted() || hadEmptyHeaders())
-    return { accessKey, chunks: { signature, scope, sign } };
+  if (isRight || attempt(request.rawPath).isRight || isRespelled() || isUnsorted() || hadEmptyHeaders()) {
+    const presignedMs = signed.expiresSeconds === null ? undefined : timeOf(date);
+    return { accessKey, chunks: { signature, scope, sign }, presignedMs };
+  }
   throw wrongSignature(signed, { StringToSign: text, CanonicalRequest: textOf(canonical) });
 }
 

@@ -82,10 +82,11 @@ export const createBucket: Answer = async (exchange) => {
   }
   try {
     const more = {
+      ...(acl === "public-read" && ({ hasReadGrant: true } as const)),
       ...(ownership && { ownership }),
       ...(hasLock && ({ versioning: "Enabled", objectLock: {} } as const)),
     };
-    const isNew = await context.objects.bucketRequests.create(bucket, { acl, tags, ...more });
+    const isNew = await context.objects.bucketRequests.create(bucket, { acl: "private", tags, ...more });
     if (!isNew) throw new S3Error(409, "BucketAlreadyOwnedByYou");
   } catch (error) {
     if (!(error instanceof CaskError) || error.code !== "BAD_REQUEST") throw error;

@@ -11,8 +11,16 @@ import { varyBy } from "../../http/transfer/shared-caches.ts";
 import type { S3Context } from "../../serving/context.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
+import type { S3Request } from "../request.ts";
 import { checkCount, checkElements, listOf, malformed } from "../xml.ts";
 import { bodyXml, changeSettings, currentSettings, exists, mustExist, noSuchBucket } from "./buckets.ts";
+
+interface CrossOrigin {
+  readonly bucket: string;
+  readonly method: string;
+  readonly origin: string | undefined;
+  readonly isSigned: boolean;
+}
 
 export const getCors: Answer = async (exchange) => {
   const { cors } = await currentSettings(exchange);
@@ -91,7 +99,8 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
   if (!isValid) {
     throw new S3Error(400, "BadRequest", "send Origin, Access-Control-Request-Method, and valid names of headers");
   }
-  const rule = rulesOf(context, request.bucket).find(
+  const willBeSigned = mayBeSigned({ method, query: request.query }, headers.includes("authorization"));
+  const rule = rulesOf(context, request.bucket, willBeSigned).find(
     (each) => appliesTo(each, origin, method) && headers.every((name) => matches(each.headers, name)),
   );
   if (!rule) throw new S3Error(403, "AccessForbidden", "no CORS rule of the bucket allows this request");
@@ -102,13 +111,26 @@ export async function answerPreflight(exchange: S3Exchange): Promise<void> {
 }
 
 /** Returns the CORS rule that allows this method and origin, if any. */
-export function ruleFor(context: S3Context, bucket: string, method: string, origin?: string): CorsRule | undefined {
+export function ruleFor(context: S3Context, { bucket, method, origin, isSigned }: CrossOrigin): CorsRule | undefined {
   if (origin === undefined) return undefined;
-  return rulesOf(context, bucket).find((each) => appliesTo(each, origin, method));
+  return rulesOf(context, bucket, isSigned).find((each) => appliesTo(each, origin, method));
 }
 
-function rulesOf({ objects, s3Origins }: S3Context, bucket: string): readonly CorsRule[] {
-  return corsInEffect(bucket === "" ? [] : objects.buckets.settings(bucket).cors, s3Origins);
+/** A form has its signature in the body. `checkAccess` decides again, once it knows who has sent the request. */
+export function mayBeSigned(
+  { method, query }: Pick<S3Request, "method" | "query">,
+  hasAuthorization: boolean,
+): boolean {
+  return hasAuthorization || method === "POST" || query.has("X-Amz-Signature") || query.has("Signature");
+}
+
+/**
+ * The `*` of CASK_S3_API_ORIGINS covers only signed requests. Any other one is authorized by where the browser is, and
+ * every page that is open in it would get that access.
+ */
+function rulesOf({ objects, s3Origins }: S3Context, bucket: string, isSigned: boolean): readonly CorsRule[] {
+  const origins = isSigned ? s3Origins : s3Origins.filter((origin) => origin !== "*");
+  return corsInEffect(bucket === "" ? [] : objects.buckets.settings(bucket).cors, origins);
 }
 
 /** Adds the CORS response headers. */

@@ -1,10 +1,11 @@
+import { type BucketSettings, ignoresPublicAcls } from "../../buckets/settings.ts";
 import type { StoredPolicy } from "../../iam/policy/bucket-policy.ts";
 import { POLICY_MAX_BYTES } from "../../iam/policy/document.ts";
 import { policyChange, shownPolicy } from "../../serving/rules/bucket-access.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { S3Error } from "../errors.ts";
-import { aclChangeBy, policyFor } from "../minio/acl-as-policy.ts";
 import { bodyText, changeSettings, currentSettings, mustExist } from "./buckets.ts";
+import { withPublicPrefixes } from "./public-prefixes.ts";
 
 export const putPolicy: Answer = async (exchange) => {
   const former = await currentSettings(exchange);
@@ -26,12 +27,21 @@ export const deletePolicy: Answer = async (exchange) => {
   sendEmpty(exchange, 204);
 };
 
+/** The new policy also replaces the statement that `wholePolicyOf` adds. */
 function setPolicy(exchange: S3Exchange, policy: StoredPolicy): Promise<void> {
-  return changeSettings(exchange, { ...policy, ...aclChangeBy(exchange.request) });
+  const { acl } = exchange.context.objects.buckets.settings(exchange.request.bucket);
+  return changeSettings(exchange, acl === "private" ? policy : { ...policy, acl: "private" });
 }
 
 async function policyOf(exchange: S3Exchange): Promise<string> {
-  const policy = policyFor(exchange.request, await currentSettings(exchange));
+  const policy = wholePolicyOf(exchange.request.bucket, await currentSettings(exchange));
   if (policy !== null) return shownPolicy(policy);
   throw new S3Error(404, "NoSuchBucketPolicy");
+}
+
+/** Clients look for public access in the policy, so the setting `acl` appears as one of its statements. */
+function wholePolicyOf(bucket: string, settings: BucketSettings): string | null {
+  const { acl, policy } = settings;
+  if (acl !== "public-read" || ignoresPublicAcls(settings)) return policy;
+  return withPublicPrefixes(bucket, policy, [{ bucket, prefix: "", mode: "read" }])?.policy ?? policy;
 }

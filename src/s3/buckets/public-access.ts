@@ -1,5 +1,5 @@
 import { BLOCKS, OWNERSHIPS, type PublicAccessBlock } from "../../buckets/setting-values.ts";
-import { type BucketSettings, blocksPublicAcls, isPublicBucket } from "../../buckets/settings.ts";
+import { type BucketSettings, blocksPublicAcls, bucketAclOf, isPublicBucket } from "../../buckets/settings.ts";
 import { checkOwnership } from "../../serving/rules/bucket-access.ts";
 import { asksForGroups } from "../attributes/acl.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
@@ -46,7 +46,7 @@ export function ownershipIn(body: Readonly<Record<string, unknown>>): (typeof OW
 
 export const putOwnership: Answer = async (exchange) => {
   const ownership = ownershipIn(await bodyXml(exchange, "OwnershipControls"));
-  checkOwnership(ownership, (await currentSettings(exchange)).acl);
+  checkOwnership(ownership, bucketAclOf(await currentSettings(exchange)));
   await set(exchange, { ownership }, 200);
 };
 
@@ -59,7 +59,9 @@ export const getOwnership: Answer = async (exchange) => {
 export const deleteOwnership: Answer = (exchange) => set(exchange, { ownership: undefined }, 204);
 
 export const getPolicyStatus: Answer = async (exchange) => {
-  const IsPublic = isPublicBucket(await currentSettings(exchange), exchange.request.bucket);
+  const settings = await currentSettings(exchange);
+  // As on Amazon, a public ACL counts.
+  const IsPublic = isPublicBucket({ ...settings, acl: bucketAclOf(settings) }, exchange.request.bucket);
   sendXml(exchange, "PolicyStatus", { IsPublic });
 };
 

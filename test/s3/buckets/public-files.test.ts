@@ -2,6 +2,7 @@ import {
   CopyObjectCommand,
   CreateBucketCommand,
   DeleteBucketPolicyCommand,
+  GetBucketAclCommand,
   GetBucketPolicyCommand,
   GetObjectAclCommand,
   PutBucketAclCommand,
@@ -37,6 +38,14 @@ async function bucketWith(...names: string[]) {
 const put = (Bucket: string, Key: string, more: Partial<PutObjectCommandInput> = {}) =>
   client.send(new PutObjectCommand({ Bucket, Key, Body: "content", ...more }));
 
+/** As the console does. The same setting was stored by PutBucketAcl up to 0.10. */
+async function publish(bucket: string): Promise<void> {
+  const headers = { authorization: `Bearer ${KEY.secretAccessKey}` };
+  const body = new URLSearchParams({ public: "all", confirmed: "yes" });
+  const url = `${node.url}/files/${bucket}/?settings=access`;
+  expect((await fetch(url, { method: "POST", headers, body, redirect: "manual" })).status).toBe(303);
+}
+
 /** Without credentials, from both APIs: their answers must agree. */
 async function readable(bucket: string, path: string, init: RequestInit = {}): Promise<boolean> {
   const answers = await Promise.all([
@@ -63,7 +72,7 @@ it("lets everybody read a public object, until it is made private", async () => 
 
 it("shows neither lists nor other operations of a public object", async () => {
   const Bucket = await bucketWith("a.txt");
-  await client.send(new PutBucketAclCommand({ Bucket, ACL: "public-read" }));
+  await publish(Bucket);
   expect(await readable(Bucket, "a.txt")).toBe(true);
   for (const path of ["", "?list-type=2", "a.txt?acl", "a.txt?tagging", "missing"]) {
     expect((await fetch(`${node.s3Url}/${Bucket}/${path}`)).status).toBe(403);
@@ -75,9 +84,26 @@ it("shows neither lists nor other operations of a public object", async () => {
   }
 });
 
+it("publishes nothing by a bucket's ACL, and reports the ACL back", async () => {
+  const Bucket = await bucketWith("a.txt");
+  await client.send(new PutBucketAclCommand({ Bucket, ACL: "public-read" }));
+  await put(Bucket, "b.txt", { ACL: "private" });
+  expect([await readable(Bucket, "a.txt"), await readable(Bucket, "b.txt")]).toEqual([false, false]);
+  expect((await client.send(new GetBucketAclCommand({ Bucket }))).Grants).toHaveLength(2);
+  expect(await codeOf(client.send(new GetBucketPolicyCommand({ Bucket })))).toBe("NoSuchBucketPolicy");
+});
+
+it("shows a bucket that is public as a whole as a policy, which a client can delete", async () => {
+  const Bucket = await bucketWith("a.txt");
+  await publish(Bucket);
+  expect((await client.send(new GetBucketPolicyCommand({ Bucket }))).Policy).toContain(`arn:aws:s3:::${Bucket}/*`);
+  await client.send(new DeleteBucketPolicyCommand({ Bucket }));
+  expect(await readable(Bucket, "a.txt")).toBe(false);
+});
+
 it("keeps an object private that was made so in a public bucket", async () => {
   const Bucket = await bucketWith("a.txt", "b.txt");
-  await client.send(new PutBucketAclCommand({ Bucket, ACL: "public-read" }));
+  await publish(Bucket);
   await client.send(new PutObjectAclCommand({ Bucket, Key: "a.txt", ACL: "private" }));
   expect(await readable(Bucket, "a.txt")).toBe(false);
   expect(await readable(Bucket, "b.txt")).toBe(true);
@@ -85,7 +111,7 @@ it("keeps an object private that was made so in a public bucket", async () => {
 
 it("keeps it private when it is replaced, unless the upload says otherwise", async () => {
   const Bucket = await bucketWith("a.txt");
-  await client.send(new PutBucketAclCommand({ Bucket, ACL: "public-read" }));
+  await publish(Bucket);
   await client.send(new PutObjectAclCommand({ Bucket, Key: "a.txt", ACL: "private" }));
   await put(Bucket, "a.txt", { ACL: "private" });
   expect(await readable(Bucket, "a.txt")).toBe(false);

@@ -44,5 +44,5 @@ export async function hasJoined(url: string, othersCount: number): Promise<boole
 }
 
 async function statusAt(url: string): Promise<Status> {
-  return (await (await fetch(`${url}/status/`)).json()) as Status;
+  return (await (await fetch(`${url}/status/`, { headers: { "x-cask-cluster-secret": SECRET } })).json()) as Status;
 }

@@ -97,15 +97,6 @@ export const EXCEPTIONS: readonly Exception[] = [
       answerOf !== undefined && actual.body === expected.body.replace("found no policy", "removed the policy"),
   },
   {
-    name: "A copy stays unencrypted",
-    reason:
-      "The command encrypts the versions that it lists. Only default encryption covers those that are made meanwhile.",
-    pairs: [
-      { operations: ["CopyObject*", "http:undelete", "http:restore", "http:rollback"], against: ["http:encrypt"] },
-    ],
-    covers: (deviation) => differsOnlyInHeaders(deviation, [ENCRYPTION]),
-  },
-  {
     name: "Encrypted, but not labelled",
     reason: "The request has read its labels before the setting arrived. The data is encrypted with the same key.",
     pairs: [{ operations: ["PutObject"], against: ["PutBucketEncryption"] }],

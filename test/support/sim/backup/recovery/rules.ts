@@ -81,6 +81,20 @@ export function assertNoRevival({ before, after }: Restored, limit: Rights | "da
   }
 }
 
+/** While a rollback is incomplete, each key has the rights that it had before, or those that the state gives it. */
+export function assertNoMixture({ before, named }: Restored, midway: Rights): void {
+  const rightsOf = (what: string, { iam, policiesOfKeys }: Rights) => [
+    iam.get(what),
+    policiesOfKeys.get(what)?.map((policy) => [policy, iam.get(`the policy ${policy}`)]),
+  ];
+  for (const what of midway.policiesOfKeys.keys()) {
+    assert(
+      [before, named].some((side) => isDeepStrictEqual(rightsOf(what, midway), rightsOf(what, side))),
+      `after an interruption, ${what} has rights that neither the cluster nor the state gave it`,
+    );
+  }
+}
+
 /** With the option, the cluster has the state's keys, policies and access settings, and each object of the state its ACL. */
 export function assertSameAccess(after: Rights, named: Rights): void {
   assert.deepEqual(after.iam, named.iam, "the keys or policies are not those of the state");

@@ -14,7 +14,7 @@ import { Operator } from "../operator.ts";
 import { HOUR_MS, Site } from "../site.ts";
 import { ATTACKS, Intruder } from "./intruder.ts";
 import { Rights } from "./rights.ts";
-import { assertNoRevival, assertNoSubstitutes, assertSameAccess, OPTION } from "./rules.ts";
+import { assertNoMixture, assertNoRevival, assertNoSubstitutes, assertSameAccess, OPTION } from "./rules.ts";
 
 const LOSSES = ["disks lost", "metadata lost", "disks put back", "nothing lost"] as const;
 const PLANS = ["advice followed", "named state first", "state as it was", "newest state damaged"] as const;
@@ -185,15 +185,21 @@ class Recovery {
     const output: string[] = [];
     const print = (line: string) => void output.push(line);
     const options = { ...command, onNote: print, onProblem: print };
-    while (site.chance(0.6)) await this.interrupt(options);
+    const midway: Rights[] = [];
+    while (site.chance(0.6)) {
+      await this.interrupt(options);
+      midway.push(await this.rightsOf(cluster));
+    }
     const { snapshot, changes_until: until } = await this.terminalOf(cluster).restore(options);
     for (const line of output) site.cluster.say(`== ${line}`);
 
     const after = await this.rightsOf(cluster);
     const state = await restorable(this.target, { wanted: snapshot, atMs: until ? Date.parse(until) : undefined });
     const restored = { before, after, named: new Rights(state.lines), output };
-    if (command.rollbackAccess) assertSameAccess(after, restored.named);
-    else assertNoSubstitutes(restored, command.keys === true);
+    if (command.rollbackAccess) {
+      for (const rights of midway) assertNoMixture(restored, rights);
+      assertSameAccess(after, restored.named);
+    } else assertNoSubstitutes(restored, command.keys === true);
     if (this.limit && !command.rollbackAccess) assertNoRevival(restored, this.limit);
 
     const again = await this.terminalOf(cluster).restore(command);
