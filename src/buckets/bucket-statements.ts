@@ -170,6 +170,7 @@ export class BucketStatements {
     const mayBeStale = replicator.provides("completeCopy") || replicator.staleReads === "always";
     return replicator.read<Partial<BucketSettings> | "local" | "stale">(() => "local", {
       what: "the bucket",
+      acceptsDoubt: true,
       viaPeer: recordQuestion(kind, bucket, (record) => record?.settings ?? {}),
       stale: mayBeStale ? { api, mark: () => "stale" } : undefined,
     });

@@ -155,6 +155,8 @@ const CHANGES_END = v.object({
   hasLease: isTrue,
   /** The sender has each change that was settled before the request. */
   isCurrent: v.optional(v.boolean()),
+  /** Another peer has shown the sender that it may be an old copy. */
+  isInDoubt: v.optional(v.boolean()),
 });
 
 export type ChangesEnd = Omit<Parsed<typeof CHANGES_END>, "hasLease"> & { readonly hasLease?: boolean };

@@ -241,7 +241,8 @@ export class Decider {
     if (!isPlain && !members.isComplete) throw new CaskError("DONT_KNOW", "this node lacks metadata: use another one");
     await settling.assertReachable(isPlain ? "majority" : "ballot");
     const ballot = isPlain ? null : await members.takeBallot();
-    const silent = await freshness.pull("deciding", ({ answer }) => isPlain || answer?.header?.isSaved === true);
+    const counts = ({ answer, isInDoubt }: Link) => !isInDoubt && (isPlain || answer?.header?.isSaved === true);
+    const silent = await freshness.pull("deciding", counts);
     if (silent.length > 0) {
       throw new CaskError("DONT_KNOW", `too few nodes respond to decide; these do not: ${silent.join(", ")}`);
     }

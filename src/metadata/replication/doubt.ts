@@ -12,7 +12,7 @@ type LostChanges = Readonly<Record<string, Vector>>;
  * It begins when a peer shows changes that originated here, but are missing here. A power cut that has only lost a
  * pending version looks the same, and only the rows tell the two apart. So the doubt lasts until this node has those
  * changes, or the peer has answered a fetch, or it has been removed. Meanwhile the database may lack writes that this
- * node has confirmed, and must not count toward any read quorum.
+ * node has confirmed, and must not count toward the quorum of a read, here or on a peer.
  *
  * The doubt is stored, because the peer may be down by the time that this node restarts. Nobody else might raise it
  * again, and the node would then serve the objects and the access rights of the past.

@@ -194,6 +194,7 @@ export class Exchange {
       const knowsSame = header === undefined || members.knowsSameAs(header);
       const hasMetadata = !end.lacksNames;
       link.answer = { ...asked, versionVector: end.seen, hasMetadata, isComplete, hasLease, header, knowsSame };
+      link.isInDoubt = end.isInDoubt === true;
       this.doubt.end(uuid);
       if (end.isCurrent) link.currentTurn = asked.turn;
       if (end.settled) void settled.add({ ...end.seen, ...end.settled });
@@ -292,13 +293,11 @@ export class Exchange {
     const isCurrent =
       wantsCurrent && !members.delegates && (await this.forLearners.readBarrier(wantsCurrent === "often"));
     await members.saved();
-    // Whoever has raised the doubt, this peer may lack the same writes, and the two must not make up a quorum.
-    const mayBeOldCopy = isDoubtedByPeer() || this.doubt.isOpen;
     // A peer that does not know about learners would count a learner's answer toward its quorum.
     return this.changesFor(
       link,
       { seen: since, bookmark },
-      mayBeOldCopy || (members.isLearner && lacks("learners", { header })),
+      isDoubtedByPeer() || (members.isLearner && lacks("learners", { header })),
       isCurrent,
     );
   }
@@ -330,6 +329,7 @@ export class Exchange {
         settled: settled.below(end.seen),
         lacksNames: end.lacksNames || lacksNames,
         ...(isCurrent && !countsAsIncomplete && { isCurrent }),
+        ...(this.doubt.isOpen && { isInDoubt: true }),
       };
       yield end ? { ...part, end: { ...end, ...more } } : part;
     }

@@ -84,6 +84,16 @@ export class Freshness {
     return this.isCurrent ? [] : this.fetching.run();
   }
 
+  /**
+   * Must follow a `readBarrier` on which an answer rests, and resolves like one. A peer that may be an old copy can
+   * lack the same writes as this node, so the two are no read quorum. A plain upload does without this: it replaces
+   * whatever was there, and the doubt may stem from a mere power cut.
+   */
+  async withoutDoubters(): Promise<readonly string[]> {
+    const isSure = ({ isInDoubt }: Link) => !isInDoubt;
+    return this.options.exchange.all.every(isSure) ? [] : this.pull("quorum", isSure);
+  }
+
   private async fetchFromEnough(): Promise<readonly string[]> {
     if (this.awaitsFirstAnswers) {
       await this.options.exchange.fetchUntil(() => !this.awaitsFirstAnswers, OLD_COPY_WAIT_MS);

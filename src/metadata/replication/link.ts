@@ -76,6 +76,8 @@ export class Link {
   versionVector: Vector = {};
   isComplete = false;
   answer: Answer | undefined;
+  /** With that answer, the peer has said that it may be an old copy. */
+  isInDoubt = false;
   /** The peer missed an announcement. It gets no new lease until it confirms one. */
   isLate = false;
   /** Why the last request failed. */

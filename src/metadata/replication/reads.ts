@@ -24,6 +24,8 @@ export interface ReadOptions<T> {
   readonly what?: string;
   /** Lets a peer answer while the local metadata is incomplete or behind. */
   readonly viaPeer?: { readonly question: Question; readonly resultOf: (answer: Listing) => T } | undefined;
+  /** For what precedes every upload. See `Freshness.withoutDoubters`. */
+  readonly acceptsDoubt?: boolean;
   /** Accepts a possibly stale, non-null result if CASK_STALE_READS allows that for the API. `mark` labels it. */
   readonly stale?: { readonly api?: Api; readonly mark?: (result: NonNullable<T>) => T } | undefined;
 }
@@ -51,6 +53,8 @@ export class Reads {
       silent = undefined;
     }
     silent ??= await freshness.readBarrier();
+    if (silent.length === 0 && !options.acceptsDoubt && !freshness.isCurrent)
+      silent = await freshness.withoutDoubters();
     if (silent.length === 0 && scope && settled.needsLongSearch(scope)) await settling.shortenSearch();
     const result = await query();
     if (silent.length > 0) {

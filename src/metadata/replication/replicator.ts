@@ -166,7 +166,7 @@ export class Replicator {
   private async readBarrierForLearner(isOften: boolean): Promise<boolean> {
     if (isOften) this.rounds.noteUse();
     const silentNodes = await this.freshness.readBarrier();
-    return silentNodes.length === 0;
+    return silentNodes.length === 0 && (await this.freshness.withoutDoubters()).length === 0;
   }
 
   /** The nodes whose clocks make up the cluster time. */

@@ -82,8 +82,10 @@ test("an old copy keeps its doubt across a restart, until the peer that has rais
 });
 
 test("an old copy in doubt makes up no quorum with a peer that lacks the same write", async () => {
-  const { world, host, get, wait } = await inDoubt(2);
+  const { world, host, get, list, putIf, wait } = await inDoubt(2);
   world.start(host(3));
   await wait(3_000);
   expect([(await get(1, "a")).answer, (await get(3, "a")).answer]).toEqual(["DONT_KNOW", "DONT_KNOW"]);
+  expect((await list(3, "a")).answer).toBe("DONT_KNOW");
+  expect((await putIf(3, "a", ["first", "third"])).answer).toBe("DONT_KNOW");
 });
