@@ -5,7 +5,8 @@
  */
 
 import { hash } from "node:crypto";
-import { access, mkdir, readFile, realpath, rm, stat, writeFile } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, readFile, realpath, rm, stat, writeFile } from "node:fs/promises";
 import { homedir, hostname } from "node:os";
 import path from "node:path";
 import * as v from "valibot";
@@ -33,11 +34,7 @@ export async function assertMounted(folder: string): Promise<void> {
   const [missing] = await missingMountsOf(folder);
   if (!missing) return;
   const marker = path.resolve(folder, REBUILD_MARKER);
-  const isConfirmed = await access(marker).then(
-    () => true,
-    () => false,
-  );
-  if (isConfirmed) return;
+  if (existsSync(marker)) return;
   throw cannotStartYet(
     `the drive of ${folder} is not mounted: according to ${missing.source}, it belongs at ${missing.mountPoint}. ` +
       `Mount it or a new one. To use the folder without that drive, create the file ${marker}`,
@@ -65,6 +62,7 @@ export async function rememberMount(folder: string): Promise<void> {
  * /etc/fstab still lists the drive, because each start needs it then.
  */
 export async function useUpMarker(folder: string): Promise<void> {
+  if (!existsSync(path.join(folder, REBUILD_MARKER))) return;
   const missing = await missingMountsOf(folder);
   if (missing.some(({ source }) => source === FSTAB)) return;
   for (const { source: note } of missing) await rm(note, { force: true });

@@ -1,6 +1,6 @@
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
-import { rememberMount } from "../config/expected-mounts.ts";
+import { rememberMount, useUpMarker } from "../config/expected-mounts.ts";
 import { logBudget } from "../config/memory-setting.ts";
 import { assertSafeFolders, foldersOf } from "../config/node-folders.ts";
 import { resolveSettings } from "../config/resolve.ts";
@@ -57,7 +57,10 @@ async function main({
   const log = createLogger({ level: config.CASK_LOG_LEVEL, ring: logRing });
   for (const warning of [...warnings, ...shareWarnings(config.CASK_STATE_DIR)]) log.warn({}, warning);
   if (!address) logBudget(config, log); // with several drives, the supervisor logs the budget of the whole machine
-  for (const folder of foldersOf(config)) await rememberMount(folder);
+  for (const folder of foldersOf(config)) {
+    await useUpMarker(folder);
+    await rememberMount(folder);
+  }
   const stopper = new AbortController();
   const stopAndExit = async (code: number) => {
     if (stopper.signal.aborted) return;

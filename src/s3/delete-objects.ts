@@ -56,7 +56,7 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
   const isDescribed = ({ sizeBytes, details }: Pick<ObjectVersion, "sizeBytes" | "details">) =>
     (size === undefined || size === String(sizeBytes)) &&
     (time === undefined || seconds(parseDate(time)) === seconds(details.modifiedMs));
-  if (versionId !== undefined && (versionId !== "null" || (await hasVersioning(exchange, bucket)))) {
+  if (versionId !== undefined && (versionId !== "null" || (await hasNullVersion(exchange, name)))) {
     // Deleting a version or a delete marker can make an older version current.
     if (await hasVersioning(exchange, bucket))
       checkAccess(exchange, { action: "s3:DeleteObjectVersion", bucket, scope: name, ...NEVER_PUBLIC });
@@ -85,6 +85,17 @@ async function remove(exchange: S3Exchange, deletion: Deletion): Promise<string 
       throw error;
     });
   return marker?.details.isVersioned === undefined ? undefined : versionIdOf(marker);
+}
+
+/**
+ * Without versioning, the id `null` just means the object. But a late upload to a former bucket of this name may have
+ * given the key a history, and a delete marker there could otherwise never be removed.
+ */
+async function hasNullVersion(exchange: S3Exchange, name: string): Promise<boolean> {
+  const { bucket } = exchange.request;
+  if (await hasVersioning(exchange, bucket)) return true;
+  const version = await lookUp(exchange, { bucket, name }, "null");
+  return version !== null && (isDeleteMarker(version) || version.details.isVersioned !== undefined);
 }
 
 /** Throws unless the caller may delete at least something. Each object key is authorized later. */

@@ -113,6 +113,16 @@ test("a marker overrules the note of a mount for good, and is removed", async ()
   expect((await opened([drive])).names).toEqual(first.names);
 });
 
+test("a marker beside data that was moved off its drive is removed too", async () => {
+  mount();
+  const first = await opened([drive]);
+  await rememberMount(drive);
+  mockHost.mount = ROOT;
+  writeFileSync(join(drive, "cask-rebuild"), "");
+  expect((await opened([drive])).names).toEqual(first.names);
+  expect(readdirSync(drive)).toEqual([".cask"]);
+});
+
 test("a marker overrules /etc/fstab at each start", async () => {
   mockHost.fstab = [drive];
   writeFileSync(join(drive, "cask-rebuild"), "");

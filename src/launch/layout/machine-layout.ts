@@ -234,7 +234,7 @@ export class MachineLayout {
         log.warn({}, `could not record in ${folder} that its data is in ${stateFolder}: ${messageOf(error)}`);
       });
     }
-    if (drive.isConfirmed) await useUpMarker(folder);
+    await useUpMarker(folder);
   }
 
   /**

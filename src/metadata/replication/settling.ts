@@ -65,7 +65,8 @@ export class Settling {
     if (isReached) return;
     const silent = exchange.all.filter((link) => !answering().includes(link));
     const needed = Math.max(this.needed, copies === "quorum" || copies === "read" ? 0 : members.majority);
-    throw tooFew(`${needed} nodes are needed (${this.originOf(needed)}), but fewer respond`, this.reasonsOf(silent));
+    const problem = `${needed} voters of the metadata are needed (${this.originOf(needed)}), but fewer respond`;
+    throw tooFew(`${problem}. Start these, or "cask remove" those that are gone`, this.reasonsOf(silent));
   }
 
   /** Announces the rows of this node, and gives the others a moment to store them. Returns how many nodes have. */

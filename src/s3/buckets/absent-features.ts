@@ -1,6 +1,6 @@
 import { type Operation, row, type S3Exchange, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
-import { mustExist } from "./buckets.ts";
+import { mustExistNow } from "./buckets.ts";
 
 /** Ansible and Terraform read these settings of each bucket. cask answers "none", and refuses to set them. */
 export const ABSENT_FEATURES: readonly Operation[] = [
@@ -21,7 +21,7 @@ export const ABSENT_FEATURES: readonly Operation[] = [
 
 function reading(name: string, parameter: string, action: Operation["action"], send: (exchange: S3Exchange) => void) {
   return row(`GetBucket${name}`, `GET /bucket?${parameter}`, action, async (exchange) => {
-    await mustExist(exchange);
+    await mustExistNow(exchange);
     send(exchange);
   });
 }

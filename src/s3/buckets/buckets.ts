@@ -97,7 +97,7 @@ export const createBucket: Answer = async (exchange) => {
 };
 
 export const headBucket: Answer = async (exchange) => {
-  if (!(await exchange.context.objects.bucketRequests.existsNow(exchange.request.bucket))) throw noSuchBucket();
+  await mustExistNow(exchange);
   sendEmpty(exchange, 200);
 };
 
@@ -123,6 +123,11 @@ export function exists({ context, request }: S3Exchange, bucket = request.bucket
 
 export async function mustExist(exchange: S3Exchange, bucket = exchange.request.bucket): Promise<void> {
   if (!(await exists(exchange, bucket))) throw noSuchBucket();
+}
+
+/** Like `mustExist`, for a request that reads nothing else, and so would not notice that this node is cut off. */
+export async function mustExistNow({ context, request }: S3Exchange): Promise<void> {
+  if (!(await context.objects.bucketRequests.existsNow(request.bucket))) throw noSuchBucket();
 }
 
 /** Repeats `mustExist` after a read barrier, which may have brought the bucket's deletion. It usually asks no peer. */

@@ -13,7 +13,7 @@ import { ACL, CHECKSUMS, WITH_BODY } from "../headers.ts";
 import { deleteBucketAndContents } from "../minio/force-delete.ts";
 import { RenderedXml } from "../xml.ts";
 import { ABSENT_FEATURES } from "./absent-features.ts";
-import { createBucket, headBucket, listBuckets, mustExist } from "./buckets.ts";
+import { createBucket, headBucket, listBuckets, mustExistNow } from "./buckets.ts";
 import { deleteCors, getCors, putCors } from "./cors.ts";
 import { deletePolicy, getPolicy, putPolicy } from "./policy.ts";
 import {
@@ -86,7 +86,7 @@ export const BUCKET_OPERATIONS: readonly Operation[] = [
 ];
 
 async function getLocation(exchange: S3Exchange): Promise<void> {
-  await mustExist(exchange);
+  await mustExistNow(exchange);
   const { s3Region } = exchange.context;
   sendXml(exchange, "LocationConstraint", s3Region === "us-east-1" ? {} : { text: new RenderedXml(s3Region) });
 }
