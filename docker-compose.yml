@@ -32,7 +32,7 @@ x-settings: &settings # The same on all nodes, in place of those in env/. Set se
   CASK_RECONCILE_INTERVAL: ${CASK_RECONCILE_INTERVAL:-60}
   # An off-site backup (docs/backup.md). The prefix keeps the AWS credentials of your shell out of the containers.
   CASK_BACKUP: ${CASK_BACKUP:-}
-  CASK_BACKUP_PASSWORD: ${CASK_BACKUP_PASSWORD:-}
+  CASK_BACKUP_PASSWORD: # Without a value, Compose passes it on only if it is set.
   AWS_ACCESS_KEY_ID: ${BACKUP_ACCESS_KEY_ID:-}
   AWS_SECRET_ACCESS_KEY: ${BACKUP_SECRET_ACCESS_KEY:-}
   AWS_REGION: ${BACKUP_REGION:-us-east-1}

@@ -2,14 +2,12 @@ import type { Config, Environment } from "../config/config.ts";
 import { type EnvFile, loadEnvFile } from "../config/env-file.ts";
 import { budgetWarnings } from "../config/memory-setting.ts";
 import type { ResolvedSettings } from "../config/resolve.ts";
-import { DEFAULT_ROOT } from "../config/start-defaults.ts";
 import { CaskError } from "../core/errors.ts";
 import { impliedCommand, previewStart } from "../launch/preview.ts";
 import { type Terminal, table } from "./terminal.ts";
 
 const NO_KEYS = "no access keys: everybody who reaches the node may read and write (CASK_ACCESS_KEYS)";
-const GUESSED_SERVER =
-  "this checks the settings for `cask server`. A plain node ignores MINIO_… variables, so they don't protect it: check that with --as node";
+const GUESSED_SERVER = "this checks the settings for `cask server`. For a plain node, add --as node";
 const QUOTED =
   '"docker run --env-file" keeps the quotes in the value. For that command, remove them. Compose and systemd read them correctly';
 
@@ -79,7 +77,7 @@ function lineWarnings({ warnings, foreignLines, quotedLines }: EnvFile): string[
 }
 
 function isProtected({ CASK_ACCESS_KEYS: keys }: Config): boolean {
-  return keys.length > 0 && !keys.some(({ name, secret }) => `${name}:${secret}` === DEFAULT_ROOT);
+  return keys.length > 0;
 }
 
 /**

@@ -104,7 +104,7 @@ function localNode(settings: Environment, env: Environment): LocalNode {
 function keepFiles(child: ChildProcess, log: string, pid: string): Promise<void> {
   writeFileSync(pid, `${child.pid}\n`);
   child.on("exit", () => rmSync(pid, { force: true }));
-  const file = createWriteStream(log, { flags: "a" });
+  const file = createWriteStream(log, { flags: "a", mode: 0o600 });
   for (const output of [child.stdout, child.stderr]) output?.pipe(file, { end: false });
   // The node continues without a log, for example on a full disk.
   file.on("error", () => void [child.stdout?.resume(), child.stderr?.resume()]);

@@ -1,4 +1,5 @@
 import type { Environment } from "../config/config.ts";
+import { withLocalSecret } from "../config/local-secret.ts";
 import { formatCount } from "../core/format.ts";
 import { planLocalNodes } from "../launch/start-plan.ts";
 import { LocalCluster, type LocalNode, lastLines } from "./local-cluster.ts";
@@ -22,9 +23,11 @@ export async function start(
 ): Promise<void> {
   const folders = given.length > 0 ? given : Array.from({ length: count }, (_, i) => `data/node${i}`);
   const takenPorts = new Set<number>();
-  const settings = await planLocalNodes(folders, env, (name, port) => {
+  const planned = await planLocalNodes(folders, env, (name, port) => {
     if (name !== "CASK_GOSSIP_PORT") takenPorts.add(port); // no client uses that one
   });
+  const firstFolder = planned[0]?.["CASK_DISK_BACKEND_ROOT"];
+  const settings = planned.map((node) => withLocalSecret(node, firstFolder));
   terminal.note(`Starting ${formatCount(folders.length, "node")}:`);
   const cluster = new LocalCluster(settings, env, (node) => reportEnd(terminal, cluster, node));
   const stopped = new Promise<void>((resolve) => {
@@ -37,9 +40,6 @@ export async function start(
     );
     if (await Promise.race([ready.then(() => false), stopped.then(() => true)])) return;
     const hasKeys = [env, ...settings].some((each) => KEYS.some((name) => each[name] || each[`${name}_FILE`]));
-    if (!hasKeys && Object.keys(env).some((name) => name.startsWith("MINIO_ROOT_"))) {
-      terminal.note("warning: MINIO_ROOT_… is ignored, and these nodes are open to everybody: use `cask server DIR`");
-    }
     if (sample) {
       const { trySample } = await import("./sample.ts");
       const urls = cluster.nodes.map(({ url }) => url);
@@ -48,9 +48,8 @@ export async function start(
     warnOfMove(terminal, cluster.nodes, takenPorts);
     warnOfProxy(terminal, cluster.nodes, env);
     const addresses = cluster.nodes.map(({ url, s3Url }) => ({ url, s3_url: s3Url }));
-    // Only a generated secret is shown, never that of an operator.
-    const secret = env["CASK_CLUSTER_SECRET"] === undefined ? settings[0]?.["CASK_CLUSTER_SECRET"] : undefined;
-    await terminal.result({ nodes: addresses }, instructions(cluster.nodes, hasKeys, secret));
+    const secretFile = settings[0]?.["CASK_CLUSTER_SECRET_FILE"];
+    await terminal.result({ nodes: addresses }, instructions(cluster.nodes, hasKeys, secretFile));
     await stopped;
   } finally {
     await cluster.stop();
@@ -85,7 +84,7 @@ function warnOfProxy(terminal: Terminal, [first]: readonly LocalNode[], env: Env
   terminal.note(`  export no_proxy='${[...exempt, hostname].join()}'`);
 }
 
-function instructions(nodes: readonly LocalNode[], hasKeys: boolean, secret: string | undefined): string {
+function instructions(nodes: readonly LocalNode[], hasKeys: boolean, secretFile: string | undefined): string {
   const [first] = nodes as [LocalNode];
   const last = nodes.at(-1) as LocalNode;
   const isCluster = nodes.length > 1;
@@ -101,6 +100,6 @@ The same with any S3 client and ${hasKeys ? "an access key" : "any credentials"}
   aws --endpoint-url ${first.s3Url} s3 mb s3://photos
   aws --endpoint-url ${first.s3Url} s3 cp README.md s3://photos/
   aws --endpoint-url ${last.s3Url} s3 ls s3://photos/
-In a browser: ${first.url}/${secret === undefined ? "" : ` (the secret for changes is ${secret})`}
+In a browser: ${first.url}/${secretFile === undefined ? "" : ` (the secret for changes is in ${secretFile})`}
 Press Ctrl-C to stop. The data stays.`;
 }

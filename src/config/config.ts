@@ -3,12 +3,15 @@ import { customCleanEnv, EnvMissingError } from "envalid";
 import { CaskError } from "../core/errors.ts";
 import { sizesFor } from "../core/memory/budget.ts";
 import { readEnvironment } from "./environment.ts";
+import { weakenedLogin } from "./index-login.ts";
+import { formerLocalSecrets } from "./local-secret.ts";
 import { budgetOf } from "./memory-setting.ts";
 import { processVariables } from "./process-variables.ts";
-import { conflicts, isScrubConfigured, mistypedKeys, warningsFor } from "./rules.ts";
+import { conflicts, isScrubConfigured, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import { mayBeUnmounted, TransientRefusal } from "./transient-refusal.ts";
+import { unknownNames } from "./unknown-names.ts";
 import type { Setting } from "./validators.ts";
 
 /** The valid settings of a node by name: in milliseconds, bytes, and bytes per second. */
@@ -60,10 +63,10 @@ export function loadConfig(variables: Environment, origins: Environment = {}): L
   const { env, problems } = readSettingFiles(variables);
   // An alias: `env` keeps the name that the operator used.
   const given = { ...env, CASK_SSL_CERT: env["CASK_SSL_CERT"] || env["CASK_SSL_CERTIFICATE"] };
-  const config = customCleanEnv(given, SETTINGS, (values) => complete(values, env), {
+  const config = customCleanEnv(given, SETTINGS, (values) => complete(values, env, variables), {
     reporter: ({ errors, env: values }) => {
       const others = Object.entries(errors).filter(([name]) => !problems.has(name));
-      const together = [...conflicts(values as Partial<Values>), ...mistypedKeys(env)];
+      const together = [...conflicts(values as Partial<Values>), ...unknownNames(env), ...weakenedLogin(env)];
       report(
         [...problems.values(), ...invalid(others, env), ...together].map((problem) => withOrigins(problem, origins)),
         variables,
@@ -107,8 +110,8 @@ function adviceOn(error: Error, value: string | undefined): string {
   return value === undefined || error.message.includes(value) ? error.message : `${error.message}, not "${value}"`;
 }
 
-/** Adds the defaults that depend on other settings. */
-function complete(values: Values, env: Environment) {
+/** Adds the defaults that depend on other settings. `env` is `variables` with the contents of their files. */
+function complete(values: Values, env: Environment, variables: Environment) {
   const root = path.resolve(values.CASK_DISK_BACKEND_ROOT);
   const ownState = values.CASK_BACKEND === "disk" ? root : path.resolve("data", `state-${values.CASK_PORT}`);
   const scheme = values.CASK_SSL_CERT ? "https" : "http";
@@ -123,6 +126,7 @@ function complete(values: Values, env: Environment) {
     CASK_DISK_BACKEND_ROOT: root,
     CASK_NAMES_QUORUM: values.CASK_NAMES_QUORUM ?? usualNamesQuorum,
     CASK_STATE_DIR: values.CASK_STATE_DIR ? path.resolve(values.CASK_STATE_DIR) : ownState,
+    formerSecrets: formerLocalSecrets(variables),
     isScrubConfigured: isScrubConfigured(values),
     /** The settings as people get to see them. Secrets appear as "set". */
     shown: Object.entries(ROWS).map(([name, { shown, secret, inWords, desc: meaning }]): ShownSetting => {

@@ -1,6 +1,7 @@
 import { type Config, type Environment, type GivenSettings, type LoadedConfig, loadConfig } from "./config.ts";
 import { assertOwnFolder, folderWarnings } from "./minio/folder.ts";
 import { cannotStart } from "./minio/variables.ts";
+import { assertOpenOnPurpose } from "./open-node.ts";
 
 /** The pages to which an operator may send browsers. Any other path is meant as a prefix of the console. */
 const CONSOLE_PAGE = /^\/($|(login|files|upload)(\/|$))/;
@@ -16,6 +17,7 @@ export function resolveSettings(given: GivenSettings): ResolvedSettings {
   assertDistinctPorts(config);
   const hasPlainFolder = !given.isServer && config.CASK_BACKEND === "disk";
   if (hasPlainFolder) assertOwnFolder(config.CASK_DISK_BACKEND_ROOT);
+  assertOpenOnPurpose(config, given.env);
   const ofFolder = hasPlainFolder ? folderWarnings(config.CASK_DISK_BACKEND_ROOT) : [];
   return { ...given, config, warnings: [...given.warnings, ...warnings, ...ofFolder, ...hostWarnings(config, given)] };
 }

@@ -6,8 +6,6 @@ import { formatBytes } from "../core/format.ts";
 import { DAY_MS, GOSSIP_METADATA_BYTES } from "../core/limits.ts";
 import { encodingWarning } from "../core/text.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
-import { nearestName } from "./nearest-name.ts";
-import { VARIABLES } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import { readTextFile } from "./text-file.ts";
 import type { Setting } from "./validators.ts";
@@ -16,9 +14,6 @@ import type { Setting } from "./validators.ts";
 export const GOSSIP_METADATA_REST_BYTES = 280;
 
 const LOW_RATE_BYTES = 10_000;
-
-/** For the CLI and docker-compose.yml, not for nodes. */
-const CLIENT_VARIABLES = ["CASK_URL", "CASK_TOKEN", "CASK_PUBLISH", "CASK_COMPOSE_SETTINGS"];
 
 /** What makes valid settings invalid together. Settings that are invalid themselves are undefined. */
 export function* conflicts(values: Partial<Values>): Iterable<string> {
@@ -49,22 +44,10 @@ export function* conflicts(values: Partial<Values>): Iterable<string> {
   yield* metadataConflicts(values);
 }
 
-/** Other unknown names are only warnings, but without this setting the node is open to everybody. */
-export function* mistypedKeys(env: Readonly<Record<string, string | undefined>>): Iterable<string> {
-  if (env["CASK_ACCESS_KEYS"]?.trim()) return;
-  for (const [name, value] of Object.entries(env)) {
-    if (VARIABLES.includes(name) || !value?.trim()) continue;
-    const lacksPrefix = /ACCESS_KEYS$/i.test(name) && /:.*:(read|write|admin)\b/i.test(value);
-    if (!/^cask/i.test(name) && !lacksPrefix) continue;
-    const nearest = lacksPrefix ? "CASK_ACCESS_KEYS" : nearestName(name.toUpperCase(), VARIABLES);
-    if (/^CASK_(ACCESS_KEYS|ADMIN_KEY)/.test(nearest ?? ""))
-      yield `${name}: is not a setting of cask; write ${nearest}, or remove it`;
-  }
-}
-
 function* tlsConflicts(values: Partial<Values>): Iterable<string> {
   const { CASK_SSL_CERT: cert, CASK_SSL_CERTIFICATE: other = cert, CASK_SSL_KEY: key, CASK_BASE_URL: url } = values;
   if (cert !== other) yield "CASK_SSL_CERT and CASK_SSL_CERTIFICATE differ: set one of them";
+  if (values.CASK_SSL_CERTS_DIR && !cert) yield "CASK_SSL_CERT: is required with CASK_SSL_CERTS_DIR";
   if (!cert || !key) return;
   if (url?.startsWith("http://")) {
     yield `CASK_BASE_URL: is "${url}", but with CASK_SSL_CERT this node serves https: use https://`;
@@ -111,18 +94,16 @@ export function isScrubConfigured(values: Values): boolean {
 /** What an operator should know about valid settings. */
 export function* warningsFor(values: Values, env: Readonly<Record<string, string | undefined>>): Iterable<string> {
   const { CASK_BACKEND: backend, CASK_BASE_URL: url, CASK_SSL_CERT: certFile } = values;
-  const given = Object.keys(env).filter((name) => name.startsWith("CASK_") && env[name]?.trim());
+  const given = Object.keys(env).filter((name) => Object.hasOwn(SETTINGS, name) && env[name]?.trim());
   for (const name of given) {
     const misread = encodingWarning(name, env[name]);
     if (misread) yield misread;
     const isForS3 = name.startsWith("CASK_S3_") && !name.startsWith("CASK_S3_API_");
-    if (!Object.hasOwn(SETTINGS, name)) {
-      if (!CLIENT_VARIABLES.includes(name)) yield unknownName(name);
-    } else if ((isForS3 && backend !== "s3") || (name === "CASK_DISK_BACKEND_ROOT" && backend !== "disk")) {
+    if ((isForS3 && backend !== "s3") || (name === "CASK_DISK_BACKEND_ROOT" && backend !== "disk")) {
       yield `${name} is set, but has no effect with CASK_BACKEND=${backend}`;
     }
   }
-  if (values.CASK_ACCESS_KEYS.length === 0) yield* warningsIfOpen(values, env);
+  if (values.CASK_ACCESS_KEYS.length === 0) yield* warningsIfOpen(values);
   yield* unclearValues(env);
   // "20" means 20 bytes per second, but was probably meant as megabytes.
   for (const name of ["CASK_REPAIR_RATE", "CASK_SCRUB_RATE"] as const) {
@@ -138,8 +119,6 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
   if (certFile === undefined && url?.startsWith("https://")) {
     yield "CASK_BASE_URL is https, but this node serves http (no CASK_SSL_CERT): a proxy in front of it must terminate TLS";
   }
-  if (values.CASK_SSL_CERTS_DIR && !certFile)
-    yield "CASK_SSL_CERTS_DIR is set, but has no effect without CASK_SSL_CERT";
   const { CASK_HOST: host, CASK_GOSSIP_ADVERTISE: advertise } = values;
   if (isIPv4(host) && isIPv6(advertise?.host ?? "")) {
     yield `CASK_GOSSIP_ADVERTISE is an IPv6 address, but this node listens only on IPv4: set CASK_HOST=:: for both`;
@@ -164,20 +143,8 @@ function* unclearValues(env: Readonly<Record<string, string | undefined>>): Iter
   }
 }
 
-function* warningsIfOpen(values: Values, env: Readonly<Record<string, string | undefined>>): Iterable<string> {
-  const ofMinio = Object.keys(env).find((name) => /^MINIO_(ROOT_|ACCESS_KEY|SECRET_KEY)/.test(name) && env[name]);
-  if (ofMinio) {
-    yield `${ofMinio} is ignored, and THIS NODE IS OPEN TO EVERYBODY: start it with \`cask server DIR\`, or set CASK_ACCESS_KEYS`;
-  }
+function* warningsIfOpen(values: Values): Iterable<string> {
   for (const name of ["CASK_ALLOWED_HOSTS", "CASK_S3_API_ORIGINS"] as const) {
     if (values[name].includes("*")) yield `${name} has *, so any web page can use this node: set CASK_ACCESS_KEYS`;
   }
-}
-
-function unknownName(name: string): string {
-  if (/^CASK_(SERVICE_|PORT_\d+_)/.test(name)) {
-    return `${name} was set by Kubernetes for a service named "cask"; it is ignored (enableServiceLinks: false avoids it)`;
-  }
-  const nearest = nearestName(name, VARIABLES);
-  return `${name} is not a setting of cask and is ignored${nearest ? `; did you mean ${nearest}?` : ""}`;
 }

@@ -39,6 +39,11 @@ export function readSettingFiles(given: Variables): ReadEnvironment {
     const variable = `${name}_FILE`;
     const file = given[variable]?.trim();
     delete env[variable];
+    // A template whose variable came up empty must not get a backup in plaintext.
+    if (name === "CASK_BACKUP_PASSWORD" && !file && !given[name]?.trim()) {
+      const empty = [name, variable].find((each) => given[each] !== undefined);
+      if (empty) problems.set(name, `${empty}: is empty; set a password, or remove it for a backup without encryption`);
+    }
     if (!file) continue;
     if (given[name]?.trim()) problems.set(name, `${variable}: ${name} is set, too; set one of them`);
     else {
@@ -71,7 +76,7 @@ export function masterKeysIn(env: Variables): readonly string[] {
 export function backupPasswordIn({ CASK_BACKUP_PASSWORD, CASK_BACKUP_PASSWORD_FILE }: Variables): string | undefined {
   const { env, problems } = readSettingFiles({ CASK_BACKUP_PASSWORD, CASK_BACKUP_PASSWORD_FILE });
   for (const problem of problems.values()) throw new CaskError("BAD_CONFIG", problem);
-  return env["CASK_BACKUP_PASSWORD"]?.trim() || undefined;
+  return env["CASK_BACKUP_PASSWORD"]?.trim();
 }
 
 /** The file may be the `cluster-secret` of a drive, which `cask server` encrypts with its master keys. */

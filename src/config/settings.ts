@@ -400,7 +400,7 @@ export const SETTINGS = {
     example: "cache-forks,cache-guests",
     desc: "Buckets whose keys also read the common build cache, see docs/build-cache.md",
   }),
-  CASK_FILES_KEEP: v.period({
+  CASK_FILES_KEEP: v.retention({
     default: "7d",
     example: "24h",
     desc: "How long deleted and overwritten objects are kept for point-in-time rollback",
@@ -425,7 +425,7 @@ export const SETTINGS = {
     desc: "Targets for bucket notifications, as `NAME=URL` (see docs/events.md)",
     secret: true,
   }),
-  CASK_EVENTS_KEEP: v.period({
+  CASK_EVENTS_KEEP: v.retention({
     default: "30d",
     example: "7d",
     desc: "Notifications are dropped if their webhook still fails after this time",

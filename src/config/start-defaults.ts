@@ -26,6 +26,3 @@ export const START_DEFAULTS = {
 
 /** The ports of a machine's first node. `cask server` has MinIO's console port in place of 8080. */
 export const FIRST_PORTS = { CASK_PORT: 8080, CASK_S3_API_PORT: 9000, CASK_GOSSIP_PORT: 7946 } as const;
-
-/** The admin key of a `cask server` without any credentials, as in MinIO. */
-export const DEFAULT_ROOT = "minioadmin:minioadmin";

@@ -116,6 +116,15 @@ export const seconds = (min: number) => duration(min, TIMER_MAX_SECONDS, "11 day
 /** Like `seconds`, for times that are only compared with a clock. */
 export const period = duration(0, 100 * YEAR_SECONDS, "100 years");
 
+/** For how long data is kept. Whoever writes "30" or "6M" means days or months, and would get seconds or minutes. */
+export const retention = validator(readRetention, { inWords: (value) => formatDuration(readRetention(value)) });
+
+function readRetention(text: string): number {
+  const ms = text.trim() === "0" ? 0 : parseDuration(text);
+  if (ms <= 100 * YEAR_SECONDS * 1_000) return ms;
+  throw new Error("expected 0, or a time with a clear unit, such as 30m, 12h or 180d, up to 100 years");
+}
+
 function readBytes(min: number, max: number, parse = parseSize) {
   return (text: string) => {
     const value = parse(text);

@@ -1,8 +1,8 @@
-import { hash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import path from "node:path";
 import { type Environment, loadConfig } from "../config/config.ts";
 import { loadEnvFile } from "../config/env-file.ts";
+import { LOCAL_SECRET_PLACEHOLDER } from "../config/local-secret.ts";
 import { budgetOf, memorySettingFor } from "../config/memory-setting.ts";
 import { assertSafeFolders } from "../config/node-folders.ts";
 import { resolveSettings, withDefaults } from "../config/resolve.ts";
@@ -18,7 +18,7 @@ type Settings = Record<string, string>;
 /**
  * Returns the settings of each node of `cask start`. A place is a data folder, or a file with settings such as
  * `env/node0`. Variables of `env` apply to all nodes. Ports count up from those in `env`, or are the
- * next free ones.
+ * next free ones. Writes nothing, so the cluster secret is still a placeholder: see `withLocalSecret`.
  */
 export async function planLocalNodes(
   places: readonly string[],
@@ -35,7 +35,7 @@ export async function planLocalNodes(
   const defaults = {
     ...(!base && START_DEFAULTS.localOnly),
     ...(isCluster && START_DEFAULTS.localCluster),
-    ...(isCluster && !base && { CASK_CLUSTER_SECRET: localClusterSecret(folders) }),
+    ...(isCluster && !base && { CASK_CLUSTER_SECRET: LOCAL_SECRET_PLACEHOLDER }),
   };
   const [budgetBytes] = nodeBudgets(budgetOf(config), {
     nodeCount: files.length,
@@ -59,11 +59,12 @@ export async function planLocalNodes(
     neighborsOf: (siblings) => [...(env["CASK_NEIGHBORS"]?.split(",") ?? []), ...siblings],
   });
   // No node starts unless all can.
-  for (const node of planned) await assertSafeFolders(resolveSettings({ env: node, warnings: [] }).config);
+  for (const node of planned)
+    await assertSafeFolders(resolveSettings({ env: { ...env, ...node }, warnings: [] }).config);
   return planned;
 }
 
-/** `cask start` connects the nodes itself, and each clone of the repository has a secret of its own. */
+/** `cask start` connects the nodes itself, with a secret of its own. */
 function settingsIn(place: string) {
   const name = path.basename(place);
   if (!statSync(place, { throwIfNoEntry: false })?.isFile()) return { CASK_UUID: name, CASK_DISK_BACKEND_ROOT: place };
@@ -75,11 +76,6 @@ function settingsIn(place: string) {
 /** With `CASK_BASE_URL` in the shell, the addresses in a file don't apply. */
 function forOtherMachines({ CASK_HOST: _local, CASK_GOSSIP_ADVERTISE: _alsoLocal, ...settings }: Settings): Settings {
   return settings;
-}
-
-/** Only this machine can reach the nodes. Each folder has its own secret: a cluster of its own. */
-function localClusterSecret([folder = ""]: readonly string[]): string {
-  return `local-${hash("sha1", path.resolve(folder)).slice(0, 8)}`;
 }
 
 /** Nodes that other machines know get generated names. One that ran before keeps the name that it had. */

@@ -31,7 +31,7 @@ export function buildAccess(parts: NodeParts, onKeyRevoked: () => void) {
     view: () => members.cluster.view(),
     configured: keys,
     secrets: secretsOf(config),
-    formerSecrets: machine.drive?.attributes.formerSecrets,
+    formerSecrets: machine.drive?.attributes.formerSecrets ?? config.formerSecrets,
     onKeyRevoked,
   });
   parts.wiring.connect("storedKeys", stored);

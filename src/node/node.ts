@@ -46,6 +46,7 @@ import { thisMachine } from "./machine.ts";
 import { type FinishedTakeover, MinioWatch } from "./minio-watch.ts";
 import { openMetadataStore } from "./objects.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
+import { protectFolders } from "./protect-folders.ts";
 import { settingsRenewal } from "./renewal.ts";
 import { buildStandaloneBlobs } from "./standalone-blobs.ts";
 import type { Condition, Supervisable } from "./supervised.ts";
@@ -104,7 +105,9 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
         `${folder} has an unfinished copy of a MinIO volume: finish it with "cask server"`,
       );
   }
-  return withParts(dependencies, (parts) => {
+  return withParts(dependencies, async (parts) => {
+    // `cask server` always has access keys, and its folders keep their group, because a container's user may change.
+    if (!parts.machine.drive) await protectFolders(parts.config, parts.log);
     parts.objectLayer.objects.buckets.minioOrigin.isOnDrive = finished !== undefined;
     return withServers(parts, finished && new MinioWatch(finished, parts));
   });

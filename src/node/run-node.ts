@@ -1,6 +1,7 @@
 import { RefusedAsDuplicate } from "../cluster/duplicate-marker.ts";
 import { environment, type GivenSettings, loadConfig, setDiskThreads } from "../config/config.ts";
 import { rememberMount } from "../config/expected-mounts.ts";
+import { withLocalSecret } from "../config/local-secret.ts";
 import { logBudget } from "../config/memory-setting.ts";
 import { assertSafeFolders, foldersOf } from "../config/node-folders.ts";
 import { resolveSettings } from "../config/resolve.ts";
@@ -27,7 +28,7 @@ export interface RunOptions extends Pick<Machine, "drive" | "address"> {
   readonly onStart?: (ports: { port: number; s3ApiPort: number | undefined }) => void;
 }
 
-const fromEnvironment = (): GivenSettings => ({ env: environment(), warnings: [] });
+const fromEnvironment = (): GivenSettings => ({ env: withLocalSecret(environment()), warnings: [] });
 
 async function loadOrExit(read: () => GivenSettings) {
   try {

@@ -56,7 +56,7 @@ const cluster = await ProcessCluster.prepare(3, {
   CASK_REPLICATION: "3",
   CASK_ACCESS_KEYS: `${KEY}:${SECRET}:write`,
   CASK_ENCRYPTED_DISKS: "true",
-  CASK_FILES_KEEP: "30", // or deleted files would fill the disk
+  CASK_FILES_KEEP: "30s", // or deleted files would fill the disk
 });
 for (const [i, node] of cluster.nodes.entries()) node.start({ CASK_S3_API_PORT: String(ports[i]) });
 let failed = 0;

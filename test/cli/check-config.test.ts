@@ -53,8 +53,9 @@ test("has no warning about the settings in docs/single-server.md", async () => {
   expect(output).not.toContain("warning");
 });
 
-test("calls a plain node with only a root password open", async () => {
-  expect(await check(ROOT, "node")).toContain("everybody who reaches the node");
+test("calls a plain node without keys open, and refuses one with only a root password", async () => {
+  expect(await check("", "node")).toContain("everybody who reaches the node");
+  await expect(check(ROOT, "node")).rejects.toThrow("does not protect a plain node");
 });
 
 test.each([
@@ -66,7 +67,10 @@ test.each([
   ["CASK_BACKUP_PASSWORD=two words", "would get another CASK_BACKUP_PASSWORD"],
   ["AWS_SECRET_ACCESS_KEY=a;b&c", "would get another AWS_SECRET_ACCESS_KEY"],
   ["NOTIFY_SOCKET=/unused", "Type=exec"],
-  ["MINIO_BROWSER_REDIRECT_URL=https://example.test/minio/ui", "MINIO_BROWSER_REDIRECT_URL has the path /minio/ui"],
+  [
+    `${ROOT}\nMINIO_BROWSER_REDIRECT_URL=https://example.test/minio/ui`,
+    "MINIO_BROWSER_REDIRECT_URL has the path /minio/ui",
+  ],
 ])("warns of %j", async (content, warning) => {
   expect(await check(content)).toContain(warning);
 });

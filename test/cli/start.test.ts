@@ -149,12 +149,7 @@ test.each([
   expect(await isPending(done)).toBe(names.length > 1);
   children[1]?.exit();
   await done;
-  expect(
-    lines
-      .join("\n")
-      .replaceAll(root, "")
-      .replace(/local-[0-9a-f]{8}\b/, "SECRET"),
-  ).toMatchSnapshot();
+  expect(lines.join("\n").replaceAll(root, "")).toMatchSnapshot();
 });
 
 test.each([

@@ -372,22 +372,34 @@ describe("names of settings", () => {
     expect(refusal({ CASK_PORT: "tcp://10.0.0.1:8080" })).toMatch(/CASK_PORT: .*Kubernetes.*enableServiceLinks/);
   });
 
-  test.each(["CASK_SERVICE_HOST", "CASK_SERVICE_PORT", "CASK_SERVICE_PORT_HTTP", "CASK_PORT_8080_TCP_ADDR"])(
-    "warns about %s, which Kubernetes sets",
+  test.each([
+    ["CASK_SERVICE_HOST", "10.0.0.1"],
+    ["CASK_SERVICE_PORT_HTTP", "80"],
+    ["CASK_PORT_8080_TCP_ADDR", "10.0.0.1"],
+    ["CASK_CLIENTS_PORT", "tcp://10.0.0.1:80"],
+    ["CASK_CLIENTS_SERVICE_PORT", "80"],
+    ["CASK_CLIENTS_PORT_9000_TCP", "tcp://10.0.0.1:9000"],
+    ["CASK_NODES_PORT_7946_UDP_PROTO", "udp"],
+    ["CASK_TOKEN", "of-the-cli"],
+    ["CASK_PUBLISH", "0.0.0.0"],
+    ["CASK_COMMIT", "bd0a00bb"],
+    ["CASK_DROPBOX_TOKEN", "of-go-cask"],
+  ])("ignores %s, which another program sets or reads", (name, value) => {
+    expect(loadConfig({ [name]: value }).warnings).toEqual([]);
+  });
+
+  test("refuses an unknown name and suggests the nearest known one, without showing the value", () => {
+    const text = refusal({ CASK_BACKUP_PASSWD: "hunter22" });
+    expect(text).toContain("CASK_BACKUP_PASSWD: is not a setting of cask; write CASK_BACKUP_PASSWORD,");
+    expect(text).not.toContain("hunter22");
+  });
+
+  test.each(["CASK_WALLPAPER_OF_THE_NODE", "CASK_S3_PORT", "cask_backup_passwd", "CASKADMIN_KEY"])(
+    "refuses %s",
     (name) => {
-      const { warnings } = loadConfig({ [name]: "10.0.0.1" });
-      expect(warnings).toEqual([expect.stringMatching(new RegExp(`^${name} was set by Kubernetes`))]);
+      expect(refusal({ [name]: "9000" })).toContain(`${name}: is not a setting of cask`);
     },
   );
-
-  test("warns about an unknown name and suggests the nearest known one, without showing the value", () => {
-    expect(loadConfig({ CASK_CLUSTER_SECRT: "hunter22" }).warnings).toEqual([
-      "CASK_CLUSTER_SECRT is not a setting of cask and is ignored; did you mean CASK_CLUSTER_SECRET?",
-    ]);
-    expect(loadConfig({ CASK_WALLPAPER_OF_THE_NODE: "blue" }).warnings).toEqual([
-      "CASK_WALLPAPER_OF_THE_NODE is not a setting of cask and is ignored",
-    ]);
-  });
 
   test("warns about a rate without a unit", () => {
     expect(loadConfig({ CASK_SCRUB_RATE: "20", CASK_REPAIR_RATE: "20MB" }).warnings).toEqual([

@@ -1,20 +1,32 @@
 import { loadConfig } from "../../src/config/config.ts";
 
-test.each(["CASK_FILES_KEEP", "CASK_EVENTS_KEEP", "CASK_READ_TIMEOUT"] as const)(
-  "%s=6M means six minutes, with a warning",
-  (name) => {
-    const { config, warnings } = loadConfig({ [name]: "6M" });
-    expect(config[name]).toBe(360_000);
-    expect(warnings).toEqual([expect.stringContaining(`${name}=6M means 6 minutes`)]);
-  },
-);
+test("CASK_READ_TIMEOUT=6M means six minutes, with a warning", () => {
+  const { config, warnings } = loadConfig({ CASK_READ_TIMEOUT: "6M" });
+  expect(config.CASK_READ_TIMEOUT).toBe(360_000);
+  expect(warnings).toEqual([expect.stringContaining("CASK_READ_TIMEOUT=6M means 6 minutes")]);
+});
 
 test.each(["6 M", "1Y6M", "6M2d"])("the duration %s gives a warning", (value) => {
-  expect(loadConfig({ CASK_FILES_KEEP: value }).warnings).toHaveLength(1);
+  expect(loadConfig({ CASK_REPAIR_GRACE: value }).warnings).toHaveLength(1);
 });
 
 test.each(["6m", "6MIN", "6MS", "6D", "6"])("the duration %s gives no warning", (value) => {
-  expect(loadConfig({ CASK_FILES_KEEP: value }).warnings).toEqual([]);
+  expect(loadConfig({ CASK_REPAIR_GRACE: value }).warnings).toEqual([]);
+});
+
+describe.each(["CASK_FILES_KEEP", "CASK_EVENTS_KEEP"] as const)("%s", (name) => {
+  test.each(["30", "0.5", "6M", "6 M", "1Y6M", "6M2d", "1d12", "101y"])("refuses %s", (value) => {
+    expect(() => loadConfig({ [name]: value })).toThrow(`${name}: expected 0, or a time with a clear unit`);
+  });
+
+  test.each([
+    ["0", 0],
+    ["30s", 30_000],
+    ["6m", 360_000],
+    ["1D", 86_400_000],
+  ])("accepts %s", (value, ms) => {
+    expect(loadConfig({ [name]: value }).config[name]).toBe(ms);
+  });
 });
 
 test.each([

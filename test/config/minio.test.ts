@@ -74,9 +74,10 @@ test.each<[string, Environment, object]>([
   expect(load({ ...ROOT, ...env }, flags)).toMatchObject(expected);
 });
 
-test("takes the default key only without any other, and warns", () => {
-  expect(keysOf({})).toEqual([["minioadmin", "minioadmin"]]);
-  expect(load({}).warnings).toEqual([expect.stringContaining("minioadmin")]);
+test("has no default key, and takes those that are set", () => {
+  const advice = /^[^\n]*Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD$/;
+  expect(() => load({})).toThrow(advice);
+  expect(() => load({ MINIO_ROOT_USER: "", MINIO_ROOT_PASSWORD: "", CASK_ACCESS_KEYS: "" })).toThrow(advice);
   expect(keysOf({ CASK_ACCESS_KEYS: "own:a-secret:admin" })).toEqual([["own", "a-secret"]]);
   expect(keysOf({ ...ROOT, CASK_ACCESS_KEYS: "own:a-secret:read" })).toHaveLength(2);
   expect(keysOf({ MINIO_ACCESS_KEY: "old", MINIO_SECRET_KEY_FILE: write("s", "a-secret\n") })).toEqual([
@@ -113,9 +114,15 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
     expect(new MinioVariables(withFile(text)).get("MINIO_A")).toBe(value);
   });
 
+  test("may not have a setting of cask, which would be lost", () => {
+    const env = { ...ROOT, ...withFile("CASK_BACKUP_PASSWORD=a-password") };
+    expect(() => load(env)).toThrow("Set these in the environment: CASK_BACKUP_PASSWORD");
+    expect(load({ ...env, CASK_BACKUP_PASSWORD: "a-password" }).CASK_BACKUP_PASSWORD).toBe("a-password");
+  });
+
   test("names the lines that have no effect or may be meant otherwise", () => {
-    expect(load(withFile("CASK_ENCRYPT_ALL=true\nMINIO_ROOT_PASSWORD=password # for now")).warnings).toEqual([
-      expect.stringMatching(/ignored.*: CASK_ENCRYPT_ALL$/),
+    expect(load(withFile("TZ=UTC\nMINIO_ROOT_PASSWORD=password # for now")).warnings).toEqual([
+      expect.stringMatching(/ignored.*: TZ$/),
       expect.stringMatching(/rest of its line.*: MINIO_ROOT_PASSWORD$/),
     ]);
   });
@@ -149,7 +156,7 @@ test.each<[Environment, string, string]>([
   [{ MINIO_IDENTITY_OPENID_CONFIG_URL_SECOND: "https://a" }, "", "one issuer"],
   [{ MINIO_API_ROOT_ACCESS: "off" }, "", "MINIO_API_ROOT_ACCESS"],
   [{ MINIO_AUDIT_WEBHOOK_ENABLE: "off", MINIO_AUDIT_WEBHOOK_ENDPOINT_A: "http://a" }, "", "CASK_AUDIT_LOG"],
-  [{ MINIO_SCHEME: "https" }, "-S /no/such/folder", "MINIO_SCHEME"],
+  [{ ...ROOT, MINIO_SCHEME: "https" }, "-S /no/such/folder", "MINIO_SCHEME"],
   [{}, "--address 9000", "--address"],
   [{}, "--sftp=a", "--sftp"],
   [{}, "d{1..4}", "{1...4}"],
@@ -173,7 +180,22 @@ test("takes a certificate with its key, and refuses one without", () => {
   const CASK_SSL_CERT = write(".minio/certs/public.crt");
   expect(() => load(ROOT, `--certs-dir ${dirname(CASK_SSL_CERT)}`)).toThrow("lacks private.key");
   const CASK_SSL_KEY = write(".minio/certs/private.key");
-  expect(serverSettings([dir], { HOME: dir }).env).toMatchObject({ CASK_SSL_CERT, CASK_SSL_KEY });
+  expect(serverSettings([dir], { ...ROOT, HOME: dir }).env).toMatchObject({ CASK_SSL_CERT, CASK_SSL_KEY });
+});
+
+test.each(["tls.crt", "fullchain.pem", "server.key", "example.com/public.crt"])(
+  "refuses to speak plain HTTP while the folder of certificates has %s",
+  (name) => {
+    write(`.minio/certs/${name}`);
+    const problem = `lacks public.crt and private.key, but has ${name}`;
+    expect(() => load(ROOT, `--certs-dir ${dir}/.minio/certs`)).toThrow(problem);
+    expect(() => load({ ...ROOT, HOME: dir })).toThrow(problem);
+  },
+);
+
+test("starts without TLS if the folder of certificates has only authorities", () => {
+  write(".minio/certs/CAs/ca.crt", rootCertificates[0]);
+  expect(load(ROOT, `--certs-dir ${dir}/.minio/certs`).CASK_SSL_CERT).toBeUndefined();
 });
 
 test("declares the buckets of folders and of MINIO_DEFAULT_BUCKETS", () => {
@@ -185,11 +207,6 @@ test("declares the buckets of folders and of MINIO_DEFAULT_BUCKETS", () => {
     CASK_INITIAL_PUBLIC_FOLDERS: [{ bucket: "two", mode: "download" }],
     warnings: [expect.stringContaining("not in the bucket filled")],
   });
-});
-
-test("other ways to start warn if MINIO_ROOT_USER leaves the node open", () => {
-  expect(loadConfig(ROOT).warnings).toEqual([expect.stringContaining("OPEN TO EVERYBODY")]);
-  expect(loadConfig({ ...ROOT, CASK_ADMIN_KEY: "own:a-secret" }).warnings).toEqual([]);
 });
 
 test.each([

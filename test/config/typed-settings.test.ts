@@ -48,9 +48,9 @@ describe("a process", () => {
     ["CASK_ACCESS_KEY", "CASK_ACCESS_KEYS"],
     ["CASK_ACESS_KEYS", "CASK_ACCESS_KEYS"],
     ["CASK_ACCESS_KEY_FILE", "CASK_ACCESS_KEYS_FILE"],
-  ])("does not start without keys if it has %s", (name, meant) => {
+  ])("does not start if it has %s", (name, meant) => {
     expect(() => loadConfig({ [name]: KEYS })).toThrow(`${name}: is not a setting of cask; write ${meant},`);
-    expect(loadConfig({ [name]: KEYS, CASK_ACCESS_KEYS: KEYS }).warnings).toHaveLength(1);
+    expect(() => loadConfig({ [name]: KEYS, CASK_ACCESS_KEYS: KEYS })).toThrow(`${name}: is not a setting of cask`);
   });
 
   test.each(["ACCESS_KEYS", "ASK_ACCESS_KEYS"])("does not start without keys if %s has keys of cask", (name) => {

@@ -9,6 +9,7 @@ import { silentLogger } from "../../src/core/log.ts";
 import { HttpServer } from "../../src/http/server/server.ts";
 import { Certificates } from "../../src/node/certificates.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
+import { ROOT_VARIABLES } from "../support/machines/opened.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { selfSigned } from "../support/self-signed.ts";
 
@@ -36,7 +37,7 @@ async function serve() {
     },
   });
   const log = spyLog();
-  const { config } = resolveSettings(serverSettings(["--certs-dir", root, await folders.make()], {}));
+  const { config } = resolveSettings(serverSettings(["--certs-dir", root, await folders.make()], ROOT_VARIABLES));
   const onReload = jest.fn();
   const certificates = new Certificates({ config, clock, log, onReload });
   const listening = { host: "127.0.0.1", port: 0, headTimeoutMs: 30_000, clock: new SystemClock() };

@@ -14,7 +14,7 @@ jest.mock("../../src/core/threads/read-thread.ts", () => ({ readInThread: mockRe
 jest.mock("../../src/config/node-folders.ts", () => ({ assertSafeFolders: () => undefined, foldersOf: () => [] }));
 jest.mock("../../src/core/log.ts", () => ({ createLogger: () => mockLog, LogRing: Object }));
 
-const CONFIG = { CASK_MAX_PROCS: 7, CASK_STATE_DIR: "/state" };
+const CONFIG = { CASK_MAX_PROCS: 7, CASK_STATE_DIR: "/state", CASK_ACCESS_KEYS: [] };
 
 beforeEach(() => {
   jest.resetAllMocks();

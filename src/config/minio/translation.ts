@@ -1,4 +1,4 @@
-import { existsSync, statSync } from "node:fs";
+import { existsSync, globSync, statSync } from "node:fs";
 import path from "node:path";
 import { ANONYMOUS, SECRET_MIN_CHARS } from "../../core/access-key.ts";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
@@ -6,7 +6,7 @@ import { MIB } from "../../core/limits.ts";
 import { certificatesInFolder } from "../authorities.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
-import { DEFAULT_ROOT, START_DEFAULTS } from "../start-defaults.ts";
+import { START_DEFAULTS } from "../start-defaults.ts";
 import { cannotStartYet } from "../transient-refusal.ts";
 import { type Address, type Flags, readAddress, readCommandLine } from "./command-line.ts";
 import { bucketsIn, dataFolderIn, diskOf, foldersIn, knowsMembers } from "./folder.ts";
@@ -193,6 +193,12 @@ export function serverSettings(args: readonly string[], env: Environment): Given
       `it can't do what these variables promise. Remove them to start anyway:\n  ${broken.join("\n  ")}`,
     );
   }
+  const lost = minio.foreign.filter((name) => name.startsWith("CASK_") && !env[name]?.trim());
+  if (lost.length > 0) {
+    throw cannotStart(
+      `MINIO_CONFIG_ENV_FILE sets only MINIO_… variables. Set these in the environment: ${lost.join(", ")}`,
+    );
+  }
   const warnings = new Set(configFileWarnings(minio));
   const { made, origins } = apply({ ...start, folder: start.folders[0], warn: (text) => warnings.add(text) });
   // A systemd unit puts MINIO_OPTS into the command line.
@@ -288,8 +294,7 @@ function adminKey({ env, minio, warn }: TranslationInput): string | undefined {
     return needsQuotes ? `"${name}":${secret}` : `${name}:${secret}`;
   }
   if (isSet(env, "CASK_ACCESS_KEYS")) return undefined;
-  warn("EVERYBODY KNOWS THE ADMIN KEY minioadmin:minioadmin. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD");
-  return DEFAULT_ROOT;
+  throw cannotStart("it has no default password. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD");
 }
 
 /** The variables with `NUMBER` are those of Bitnami's image. */
@@ -343,8 +348,20 @@ function tlsFile(start: TranslationInput, name: string): string | undefined {
   const problem = `${folder} lacks ${missing.join(" and ")}`;
   if (isRequired) throw cannotStartYet(`MINIO_SCHEME is https, but ${problem}`);
   if (missing.length === 1) throw cannotStart(`${problem}. Add the file, or name another folder with --certs-dir`);
+  const misnamed = tlsFilesIn(folder);
+  if (misnamed.length > 0) {
+    const advice = "Give the certificate and its key these names, or set CASK_SSL_CERT and CASK_SSL_KEY";
+    throw cannotStart(`${problem}, but has ${misnamed.join(", ")}. ${advice}`);
+  }
+  // MinIO's Helm chart names a folder even without TLS.
   if (named) start.warn(`${problem}, so requests are not encrypted`);
   return undefined;
+}
+
+/** Lists what looks like a certificate or a key. Those in `CAs` are for outgoing connections. */
+function tlsFilesIn(folder: string): string[] {
+  const files = globSync(["*", "*/*"], { cwd: folder }).filter((file) => !file.startsWith("CAs/"));
+  return files.filter((file) => /(^|[./_-])(crt|cer|cert|pem|key|der|p12|pfx)$/i.test(file)).sort();
 }
 
 /** Entries have the form `NAME[:POLICY]`. */

@@ -30,7 +30,7 @@ async function start(): Promise<void> {
     CASK_BACKEND: "disk",
     CASK_DISK_BACKEND_ROOT: root,
     CASK_STATE_DIR: root,
-    CASK_FILES_KEEP: "60",
+    CASK_FILES_KEEP: "60s",
     CASK_KEEP_FREE: "1MiB",
     CASK_ACCESS_KEYS: "boss:secret-of-boss:admin,anonymous::write",
   });

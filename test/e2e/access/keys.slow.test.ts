@@ -92,6 +92,8 @@ test("no node serves a removed key: not when it is cut off, with a new disk, or 
     await untilAll(nodes, kept, 200);
     await untilAll(nodes, removed, 401);
     await Promise.all(nodes.map((node) => node.kill()));
+    // Without this file, as after version 0.10, only its stored keys show that the node should have keys.
+    await rm(join(a.root, "had-access-keys"));
     a.start({ ...files, CASK_ACCESS_KEYS: "" });
     await untilAll([a], "", 503);
   });

@@ -1,3 +1,5 @@
+import { rmSync } from "node:fs";
+import { join } from "node:path";
 import { ProcessCluster, until } from "../../support/processes/processes.ts";
 
 const KEYS = "boss:secret-of-boss:admin";
@@ -21,6 +23,8 @@ test("a node that was started without the access keys of the others serves nobod
     expect((await fetch(first.url + file, { method: "PUT", headers: BOSS, body: "secret" })).status).toBe(201);
 
     await last.stop();
+    // Without this file, as on a new disk, only the cluster shows that the node should have keys.
+    rmSync(join(last.root, "had-access-keys"));
     last.start({ CASK_ACCESS_KEYS: "" });
     await until("the node listens", async () => (await fetch(`${last.url}/healthz`)).ok);
     const answers = await Promise.all([file, "/files/docs/", "/status/"].map((path) => fetch(last.url + path)));

@@ -109,7 +109,7 @@ test("the advice for an encrypted target sends no plaintext, and brings back a l
 });
 
 test("the advice after a mass deletion and the loss of all disks brings back objects, but no access", async () => {
-  const server = await startWithBackup("data", { CASK_BACKUP_PASSWORD: "" });
+  const server = await startWithBackup("data");
   for (const bucket of ["docs", "exports"]) await server.send(`PUT /${bucket}`);
   await server.send("PUT /docs/contract", "a");
   await server.send("PUT /docs?policy=", forEverybody(allow("GetObject", "docs/*")));

@@ -27,7 +27,7 @@ async function isOnDisk(node: NodeProcess, bytes: Buffer): Promise<boolean> {
 }
 
 test("the bytes of deleted and replaced files leave all disks, and blobs with the same content stay", async () => {
-  const cluster = await ProcessCluster.start(3, { CASK_FILES_KEEP: String(KEEP_S), CASK_WRITE_QUORUM: "2" });
+  const cluster = await ProcessCluster.start(3, { CASK_FILES_KEEP: `${KEEP_S}s`, CASK_WRITE_QUORUM: "2" });
   try {
     const put = async (name: string, bytes: Buffer) => {
       const response = await fetch(`${cluster.node(0).url}/files/docs/${name}`, { method: "PUT", body: bytes });

@@ -49,7 +49,7 @@ test("cask start runs nodes until Ctrl-C, and reports one that ends", async () =
       `curl ${second}/files/`,
       "fetch it from another",
       "any credentials",
-      "the secret for changes is local-",
+      "the secret for changes is in ",
     ])
       expect(output).toContain(text);
     process.kill(Number.parseInt(readFileSync(join(cwd, "data/node1.pid"), "utf8"), 10), "SIGKILL");
@@ -61,6 +61,6 @@ test("cask start runs nodes until Ctrl-C, and reports one that ends", async () =
   }
   expect(await closed).toEqual([0, null]);
   expect(output).not.toContain(`${first} ended`);
-  expect(readdirSync(join(cwd, "data")).sort()).toEqual(["node0", "node0.log", "node1", "node1.log"]);
+  expect(readdirSync(join(cwd, "data")).sort()).toEqual(["node0", "node0.log", "node0.secret", "node1", "node1.log"]);
   expect(readFileSync(join(cwd, "data/node0.log"), "utf8")).toContain(`serves ${first}`);
 });

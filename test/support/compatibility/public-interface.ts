@@ -52,7 +52,8 @@ async function* minioVariables(checkout: Checkout): AsyncIterable<string> {
   const { MinioVariables } = await checkout.import("src/config/minio/variables.ts");
   const { serverSettings } = await checkout.import("src/config/minio/translation.ts");
   const get = mock.method(MinioVariables.prototype, "get");
-  serverSettings(["no-such-folder"], { MINIO_NOTIFY_WEBHOOK_ENABLE: "off", MINIO_NOTIFY_WEBHOOK_ENABLE_ID: "off" });
+  const webhooks = { MINIO_NOTIFY_WEBHOOK_ENABLE: "off", MINIO_NOTIFY_WEBHOOK_ENABLE_ID: "off" };
+  serverSettings(["no-such-folder"], { ...webhooks, CASK_ACCESS_KEYS: "admin:a-long-secret:admin" });
   for (const call of get.mock.calls) yield* call.arguments as string[];
   get.mock.restore();
   for (const name of captures(checkout.read("deploy/image/entrypoint"), /\$\{?(MINIO_\w+)/g)) yield `${name} (image)`;

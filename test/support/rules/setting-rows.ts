@@ -256,9 +256,9 @@ export const SETTING_ROWS: readonly SettingRow[] = [
   {
     name: "CASK_FILES_KEEP",
     unset: 604_800_000,
-    good: "60",
+    good: "60s",
     value: 60_000,
-    bad: ["-1", "a week"],
+    bad: ["-1", "a week", "30", "6M"],
   },
   {
     name: "CASK_S3_API_PORT",

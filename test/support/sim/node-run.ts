@@ -526,7 +526,7 @@ function configOf({ uuid, url, neighbors, settings }: NodeOptions) {
     CASK_AAE_INTERVAL: 0.5,
     CASK_REPAIR_GRACE: settings.repairGraceMs / 1_000,
     CASK_TRIM_GRACE: settings.trimGraceMs / 1_000,
-    CASK_FILES_KEEP: settings.filesKeepMs / 1_000,
+    CASK_FILES_KEEP: `${settings.filesKeepMs}ms`,
     ...settings.variables,
   };
   const { config } = loadConfig(Object.fromEntries(Object.entries(variables).map(([name, is]) => [name, String(is)])));
