@@ -46,6 +46,7 @@ export interface ClusterOptions extends ClusterHooks, Services {
     | "base_url"
     | "store"
     | "version"
+    | "gives_proof"
     | "start_nonce"
     | "started_ms"
     | "points"

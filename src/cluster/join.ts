@@ -4,6 +4,7 @@ import type { Services } from "../core/services.ts";
 import type { Gossip } from "../gossip/gossip.ts";
 import { addrOf, formatEndpoint } from "../gossip/wire/endpoint.ts";
 import { tlsAdvice } from "../peer/node-client.ts";
+import { Unproven } from "../peer/proof.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
 import { isFormerAddress } from "./former-addresses.ts";
@@ -38,6 +39,8 @@ export interface JoinOptions extends Services {
   readonly heartbeat: Pick<Heartbeat, "meet">;
   readonly gossip: Pick<Gossip, "join" | "own" | "members">;
   readonly gossipMembers: Pick<GossipMembers, "introduced" | "announce">;
+  /** How far this node's gossip port is from that of its base URL. If it is undefined, no port is guessed. */
+  readonly gossipPortOffset?: number | undefined;
   readonly resolve: (host: string) => Promise<readonly Uint8Array[]>;
 }
 
@@ -127,20 +130,42 @@ export class Join {
   }
 
   private async meet(address: NeighborAddress, signal?: AbortSignal): Promise<Met> {
-    const { heartbeat, cluster, gossipMembers } = this.options;
-    let target = address;
-    if (address.kind === "url") {
-      const answer = await heartbeat.meet(address.url, signal);
-      if (answer === null) return { endpoint: null, hasOwn: true };
-      target = gossipAddressOf(answer);
-    }
-    const met = await this.exchange(target as HostPort, signal);
+    const { cluster, gossipMembers } = this.options;
+    const met = await (address.kind === "url" ? this.meetAt(address.url, signal) : this.exchange(address, signal));
     await gossipMembers.introduced();
     if (met.endpoint !== null) {
       cluster.noteMeeting();
       gossipMembers.announce();
     }
     return met;
+  }
+
+  private async meetAt(url: string, signal?: AbortSignal): Promise<Met> {
+    let answer: NodeInfo | null;
+    try {
+      answer = await this.options.heartbeat.meet(url, signal);
+    } catch (error) {
+      const met = isFromOlderNode(error) ? await this.meetAtGuessedPort(url, signal) : null;
+      if (!met) throw error;
+      return met;
+    }
+    return answer === null ? { endpoint: null, hasOwn: true } : this.exchange(gossipAddressOf(answer), signal);
+  }
+
+  /**
+   * A node up to version 0.10 can prove the secret only by gossip, and names its gossip port only to those who send the
+   * secret first. But its ports are usually as far apart as this node's. Returns null if no other node is there.
+   */
+  private async meetAtGuessedPort(url: string, signal?: AbortSignal): Promise<Met | null> {
+    const { gossipPortOffset } = this.options;
+    if (gossipPortOffset === undefined) return null;
+    try {
+      const guessed = readHostPort(`${new URL(url).hostname}:${portOf(url) + gossipPortOffset}`);
+      const met = await this.exchange({ kind: "gossip", ...guessed }, signal);
+      return met.endpoint === null ? null : met;
+    } catch (_wrongGuess) {
+      return null;
+    }
   }
 
   /** Contacts all addresses of the host, because its name may stand for several nodes. */
@@ -174,6 +199,15 @@ function isName(address: NeighborAddress): boolean {
 
 export function nameOf(address: NeighborAddress): string {
   return address.kind === "url" ? address.url : `${address.host}:${address.port}`;
+}
+
+export function portOf(url: string): number {
+  const { port, protocol } = new URL(url);
+  return Number(port) || (protocol === "https:" ? 443 : 80);
+}
+
+function isFromOlderNode(error: unknown): boolean {
+  return error instanceof CaskError && error.cause instanceof Unproven && error.cause.kind === "olderNode";
 }
 
 function gossipAddressOf({ base_url: url, gossip_address: address }: NodeInfo): HostPort {

@@ -86,7 +86,7 @@ function parseMember(value: unknown): KnownMember {
   const { uuid, baseUrl, store, points, zone, replication, leastReplicas, accessKeys, version } = fieldsOf(value);
   // The validation for network data also fits this file.
   const placed = { points, zone, replication, least_replicas: leastReplicas, access_keys: accessKeys, version };
-  const { machine, mountDepth, bindDepth, drained, spread } = fieldsOf(value);
+  const { machine, mountDepth, bindDepth, drained, spread, givesProof } = fieldsOf(value);
   const nodeInfo = parseNodeInfo({
     uuid,
     base_url: baseUrl,
@@ -94,6 +94,7 @@ function parseMember(value: unknown): KnownMember {
     machine,
     mount_depth: mountDepth,
     bind_depth: bindDepth,
+    gives_proof: givesProof,
     drained,
     spread,
     ...placed,

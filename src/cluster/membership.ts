@@ -31,6 +31,7 @@ export interface KnownMember {
   /** The member's version of cask. Missing in files of version 0.1. */
   readonly version?: string;
   /** See `NodeInfo`. */
+  readonly givesProof?: boolean;
   readonly drained?: boolean;
   readonly spread?: number;
   /** See `Neighbor`. */
@@ -63,13 +64,8 @@ export class Membership {
     for (const member of known) {
       if (this.hasForgotten(member.uuid)) this.removals.noteAlive(member.uuid, 0); // it came back
       const { baseUrl: base_url, leastReplicas: write_quorum, accessKeys: access_keys = "", ...same } = member;
-      this.table.set(
-        member.uuid,
-        notMet(
-          { ...same, base_url, write_quorum, access_keys, mount_depth: same.mountDepth, bind_depth: same.bindDepth },
-          nowMs,
-        ),
-      );
+      const renamed = { mount_depth: same.mountDepth, bind_depth: same.bindDepth, gives_proof: same.givesProof };
+      this.table.set(member.uuid, notMet({ ...same, ...renamed, base_url, write_quorum, access_keys }, nowMs));
     }
   }
 
@@ -180,6 +176,7 @@ export function knownMember({ nodeInfo: a, knownStore }: Pick<Member, "nodeInfo"
   const more = {
     ...(accessKeys === "" ? {} : { accessKeys }),
     ...(/^\d/.test(version) ? { version } : {}),
+    ...(a.gives_proof && { givesProof: true }),
     ...(a.drained && { drained: true }),
     ...(a.spread && { spread: a.spread }),
     ...(a.machine && { machine: a.machine, mountDepth: a.mount_depth, bindDepth: a.bind_depth }),

@@ -8,6 +8,7 @@ import { GoPeer } from "../peer/go-peer.ts";
 import { HttpPeer } from "../peer/http-peer.ts";
 import { NodeClient } from "../peer/node-client.ts";
 import type { RemotePeer } from "../peer/peer.ts";
+import type { PeerTrust } from "../peer/proof.ts";
 import { isGoNode, type NodeInfo } from "../peer/protocol.ts";
 import { makeTablesInThread } from "../placement/table-thread.ts";
 import { type FileSystem, systemFiles } from "../storage/fs/file-system.ts";
@@ -30,10 +31,9 @@ export interface Machine {
   readonly address?: MachineAddress | undefined;
 }
 
-interface PeerDependencies {
+interface PeerDependencies extends PeerTrust {
   readonly machine?: Pick<Machine, "address">;
   readonly config: Config;
-  readonly nodeSecret: () => string;
   readonly authorities: string[] | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -66,10 +66,11 @@ async function bindGossipPort(config: Config) {
 }
 
 function makePeer(info: NodeInfo, parts: PeerDependencies): RemotePeer {
-  const { config, nodeSecret, authorities, clock, random } = parts;
+  const { config, nodeSecret, isOlderMember, authorities, clock, random } = parts;
   const { uuid, base_url: baseUrl } = info;
   const driveSockets = parts.machine?.address?.driveSockets;
-  if (!isGoNode(info)) return new HttpPeer({ uuid, baseUrl, nodeSecret, authorities, driveSockets, clock });
+  if (!isGoNode(info))
+    return new HttpPeer({ uuid, baseUrl, nodeSecret, isOlderMember, authorities, driveSockets, clock });
   // Go nodes need the secret itself. It is sent only with plaintext gossip, where each member has shown it already.
   const secret = config.CASK_GOSSIP_ENCRYPTION === "false" ? config.CASK_CLUSTER_SECRET : undefined;
   return new GoPeer({ uuid, baseUrl, secret, authorities, clock, random });

@@ -6,10 +6,11 @@ import { Forget } from "../cluster/forget.ts";
 import { hasMoved, withoutFormerAddresses } from "../cluster/former-addresses.ts";
 import { GossipMembers } from "../cluster/gossip-members.ts";
 import { Heartbeat } from "../cluster/heartbeat.ts";
-import { Join, nameOf } from "../cluster/join.ts";
+import { Join, nameOf, portOf } from "../cluster/join.ts";
 import type { KnownCluster, KnownMembers } from "../cluster/known-members.ts";
 import type { MembershipChange } from "../cluster/membership.ts";
 import { encodeMetadata } from "../cluster/metadata.ts";
+import { isOlderMember } from "../cluster/older-members.ts";
 import { Placements } from "../cluster/placements.ts";
 import type { Config } from "../config/config.ts";
 import { digestKeys } from "../core/access-key.ts";
@@ -18,6 +19,7 @@ import type { Metrics } from "../core/metrics.ts";
 import { VERSION } from "../core/version.ts";
 import { resolveHost } from "../gossip/own-endpoint.ts";
 import { formatEndpoint } from "../gossip/wire/endpoint.ts";
+import type { PeerTrust } from "../peer/proof.ts";
 import { ALL_NODES, deriveNodeSecret } from "../peer/protocol.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { GossipPort } from "./machine.ts";
@@ -45,28 +47,23 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
   const port = config.CASK_CLUSTER_SECRET === undefined ? null : await machine.bindGossipPort(config);
   try {
     // Without a secret, a random one ensures that no other node is accepted.
-    let derived = deriveNodeSecret(config.CASK_CLUSTER_SECRET ?? random.hex(32));
-    const nodeSecret = () => derived;
+    let nodeSecrets = (config.CASK_CLUSTER_SECRET ? secretsOf(config) : [random.hex(32)]).map(deriveNodeSecret);
+    const trust: PeerTrust = {
+      nodeSecret: () => nodeSecrets[0] as string,
+      isOlderMember: (baseUrl) => isOlderMember(baseUrl, cluster.members(), gossip?.gossip.members() ?? []),
+    };
     const keyDigests = digestsOf(config);
     const placements = await Placements.load(
       config.CASK_STATE_DIR,
       config.CASK_PLACEMENT === "table",
       machine.fileSystem,
     );
-    const cluster = buildCluster(dependencies, { ...input, known }, { nodeSecret, keyDigests, port, placements });
-    const client = machine.makeClient({ ...dependencies, nodeSecret, authorities: input.authorities });
+    const cluster = buildCluster(dependencies, { ...input, known }, { trust, keyDigests, port, placements });
+    const client = machine.makeClient({ ...dependencies, ...trust, authorities: input.authorities });
     const onRefused = (error: CaskError) => void stopAsDuplicate(dependencies, identity.uuid, error);
     const onConflict = () => writes.noteConflict();
     const onClusterId = (id: string) => machine.drive?.noteClusterId(id);
-    const heartbeat = new Heartbeat({
-      cluster,
-      client,
-      identity,
-      onRefused,
-      onConflict,
-      onClusterId,
-      log,
-    });
+    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused, onConflict, onClusterId, log });
     const gossip = port && (await buildGossip(dependencies, { cluster, heartbeat, port }));
     const forget = new Forget({ cluster, client, log });
     return {
@@ -85,9 +82,11 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       departures: new Departures({ cluster, heartbeat, forget, identity, clock, log }),
       /** Null without CASK_CLUSTER_SECRET, or if CASK_GOSSIP_PORT is off: the node is on its own. */
       gossip,
+      /** What this node accepts from other nodes in place of the cluster secrets. */
+      nodeSecrets: () => nodeSecrets,
       /** Switches to the cluster secrets and access keys of the reloaded settings, and announces that by gossip. */
       renewSecrets(now: Config) {
-        if (now.CASK_CLUSTER_SECRET !== undefined) derived = deriveNodeSecret(now.CASK_CLUSTER_SECRET);
+        if (now.CASK_CLUSTER_SECRET !== undefined) nodeSecrets = secretsOf(now).map(deriveNodeSecret);
         keyDigests.splice(0, keyDigests.length, ...digestsOf(now));
         gossip?.gossip.renewSecrets(secretsOf(now));
         gossip?.gossipMembers.announce();
@@ -126,7 +125,7 @@ async function stopAsDuplicate(dependencies: Required<NodeDependencies>, uuid: s
 }
 
 interface ClusterDependencies {
-  readonly nodeSecret: () => string;
+  readonly trust: PeerTrust;
   /** Updated in place. */
   readonly keyDigests: readonly string[];
   readonly port: GossipPort | null;
@@ -136,7 +135,7 @@ interface ClusterDependencies {
 function buildCluster(
   dependencies: Required<NodeDependencies>,
   { replicas, knownMembers, known, metrics, authorities, hasData }: MembersInput,
-  { nodeSecret, keyDigests, port, placements }: ClusterDependencies,
+  { trust, keyDigests, port, placements }: ClusterDependencies,
 ): Cluster {
   const { config, clock, random, log } = dependencies;
   const { identity, writes, localPeer } = replicas;
@@ -148,6 +147,7 @@ function buildCluster(
       base_url: config.CASK_BASE_URL,
       store: localPeer.store,
       version: VERSION,
+      gives_proof: true,
       start_nonce: random.hex(8),
       started_ms: clock.wallMs(),
       points: config.CASK_VNODES,
@@ -180,7 +180,7 @@ function buildCluster(
     seeds: config.CASK_NEIGHBORS.map(nameOf),
     ownPeer: localPeer,
     repairGraceMs: config.CASK_REPAIR_GRACE,
-    makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, nodeSecret, authorities }),
+    makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, ...trust, authorities }),
     known,
     isNew: identity.isNew,
     save: (changed) => knownMembers.save({ ...changed, ownUrl: config.CASK_BASE_URL, movedMs: known.movedMs }),
@@ -240,6 +240,8 @@ async function buildGossip(
     heartbeat,
     gossip,
     gossipMembers,
+    // Without encryption, gossip would show the secret to whoever is at a guessed port.
+    gossipPortOffset: encryption === "true" ? port.endpoint.port - portOf(config.CASK_BASE_URL) : undefined,
     resolve: resolveHost,
     clock,
     log,

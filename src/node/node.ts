@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import type { RequestListener } from "node:http";
+import type { IncomingMessage, RequestListener } from "node:http";
 import type { Socket } from "node:net";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
@@ -26,6 +26,7 @@ import { batched } from "../http/server/batched.ts";
 import { HttpServer } from "../http/server/server.ts";
 import { SEND_THREADS } from "../http/transfer/send-threads.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
+import { answeringChallenges } from "../peer/proof.ts";
 import { s3Handler } from "../s3/handler.ts";
 import { withS3Answers } from "../s3/main-port.ts";
 import { audited } from "../serving/audit/audit.ts";
@@ -361,11 +362,17 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   const s3Api = s3Handler(forS3);
   const heldS3Api = builtAtFirstUse(() => s3Release.promise.then(() => s3Api));
   const s3 = wrapped("s3", heldS3Api);
+  const logRefusal = ({ socket }: IncomingMessage) =>
+    parts.log.warn({ from: socket.remoteAddress }, "refused a request: its cluster secret is missing or wrong");
   const main = new HttpServer({
     ...listening,
     port: config.CASK_PORT,
     ...(address?.isOwn && BEHIND_SUPERVISOR),
-    handler: address?.wrap(handler, needsStandIn) ?? handler,
+    handler: answeringChallenges(
+      address?.wrap(handler, needsStandIn) ?? handler,
+      parts.members.nodeSecrets,
+      logRefusal,
+    ),
     fastPath,
     onStop: () => dashboard.stop(),
   });

@@ -1,9 +1,10 @@
-import type { Agent } from "undici";
+import type { Pool } from "undici";
 import { type Clock, IdleTimeout, SystemClock } from "../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../core/errors.ts";
 import { late } from "../core/late.ts";
 import { KIB, PEER_ASK_TIMEOUT_MS, PEER_CONNECT_TIMEOUT_MS } from "../core/limits.ts";
 import { type DriveSockets, preferringDriveSockets } from "./drive-sockets.ts";
+import { type PeerTrust, requiringProof, Unproven } from "./proof.ts";
 import {
   errorIn,
   fieldsOf,
@@ -35,8 +36,7 @@ export class UuidConflict extends Error {
   }
 }
 
-export interface NodeClientOptions {
-  readonly nodeSecret: () => string;
+export interface NodeClientOptions extends PeerTrust {
   readonly authorities: readonly string[] | undefined;
   readonly driveSockets?: DriveSockets | undefined;
   readonly clock?: Clock;
@@ -44,16 +44,17 @@ export interface NodeClientOptions {
 
 /** Requests to a base URL whose node is not known yet. */
 export class NodeClient {
-  private agent: Agent | undefined;
+  /** By base URL. */
+  private readonly pools = new Map<string, Pool>();
   private isClosed = false;
   private readonly authorities: readonly string[] | undefined;
   private readonly driveSockets: DriveSockets | undefined;
-  private readonly nodeSecret: () => string;
+  private readonly trust: PeerTrust;
   private readonly clock: Clock;
 
   constructor(options: NodeClientOptions) {
     this.driveSockets = options.driveSockets;
-    this.nodeSecret = options.nodeSecret;
+    this.trust = { nodeSecret: options.nodeSecret, isOlderMember: options.isOlderMember };
     this.clock = options.clock ?? new SystemClock();
     this.authorities = options.authorities;
   }
@@ -61,12 +62,7 @@ export class NodeClient {
   /** Rejects with PEER_FAILED, FORBIDDEN or a UuidConflict. */
   async exchange(baseUrl: string, own: NodeInfo, signal?: AbortSignal): Promise<NodeInfo> {
     const { status, text } = await this.post(baseUrl, PATH.heartbeat, own, signal);
-    if (status === 403) {
-      throw new CaskError(
-        "FORBIDDEN",
-        `${baseUrl} rejects the cluster secret: CASK_CLUSTER_SECRET must be the same on all nodes`,
-      );
-    }
+    if (status === 403) throw otherSecret(baseUrl);
     const conflict = status === 409 ? conflictIn(text, own.uuid) : null;
     if (conflict) throw conflict;
     const { code, message } = errorIn(status === 409 ? text : "");
@@ -87,7 +83,7 @@ export class NodeClient {
 
   async close(): Promise<void> {
     this.isClosed = true;
-    await this.agent?.destroy();
+    await Promise.all([...this.pools.values()].map((pool) => pool.destroy()));
   }
 
   /** The timeout covers the whole exchange, so that slow bytes do not extend it. */
@@ -98,20 +94,12 @@ export class NodeClient {
     const headers = {
       "content-type": "application/json",
       accept: "application/json",
-      [HEADER.secret]: this.nodeSecret(),
+      [HEADER.secret]: this.trust.nodeSecret(),
     };
     const request = { origin, path: pathname + search, method: "POST", headers, body: JSON.stringify(body) } as const;
     try {
       if (this.isClosed) throw new Error("the client is destroyed");
-      this.agent ??= new (undici().Agent)({
-        ...WITHOUT_TIMEOUTS,
-        connections: 4,
-        connect: preferringDriveSockets(
-          this.driveSockets,
-          trustingConnector({ authorities: this.authorities, timeoutMs: PEER_CONNECT_TIMEOUT_MS }),
-        ),
-      });
-      const answer = await wholeAnswer(this.agent, request, {
+      const answer = await wholeAnswer(this.poolOf(baseUrl), request, {
         signal: deadline.signal,
         onProgress: () => undefined,
         maxBytes: HEARTBEAT_ANSWER_MAX_BYTES,
@@ -120,12 +108,29 @@ export class NodeClient {
       return { status: answer.statusCode, text: answer.body.toString("utf8") };
     } catch (error) {
       if (error instanceof CaskError) throw error;
+      if (error instanceof Unproven && error.kind === "otherSecret") throw otherSecret(baseUrl);
       if (deadline.signal.aborted && !signal?.aborted) throw late();
       throw new CaskError("PEER_FAILED", `cannot reach ${baseUrl}: ${messageOf(error)}${tlsAdvice(error)}`, error);
     } finally {
       deadline.stop();
     }
   }
+
+  private poolOf(baseUrl: string): Pool {
+    const known = this.pools.get(baseUrl);
+    if (known) return known;
+    const usual = trustingConnector({ authorities: this.authorities, timeoutMs: PEER_CONNECT_TIMEOUT_MS });
+    const challenger = { ...this.trust, baseUrl, clock: this.clock };
+    const connect = requiringProof(preferringDriveSockets(this.driveSockets, usual), challenger);
+    const pool = new (undici().Pool)(new URL(baseUrl).origin, { ...WITHOUT_TIMEOUTS, connections: 4, connect });
+    this.pools.set(baseUrl, pool);
+    return pool;
+  }
+}
+
+function otherSecret(baseUrl: string): CaskError {
+  const advice = "CASK_CLUSTER_SECRET must be the same on all nodes";
+  return new CaskError("FORBIDDEN", `${baseUrl} rejects the cluster secret: ${advice}`);
 }
 
 /** Returns null if the 409 is not from a cask node: it must not end this process. */

@@ -16,6 +16,7 @@ import type { DriveSockets } from "./drive-sockets.ts";
 import { lenient } from "./lenient-clock.ts";
 import { tlsAdvice, WITHOUT_TIMEOUTS } from "./node-client.ts";
 import type { BlobBody } from "./peer.ts";
+import { type PeerTrust, requiringProof } from "./proof.ts";
 import { HEADER } from "./protocol.ts";
 import { type WholeAnswer, wholeAnswer } from "./whole-response.ts";
 
@@ -47,6 +48,8 @@ export interface PeerConnectionOptions {
   /** Certificates (PEM) of authorities to trust in addition to the system's. */
   readonly authorities: readonly string[] | undefined;
   readonly driveSockets?: DriveSockets | undefined;
+  /** Makes the node prove on each connection that it has the cluster secret. Go nodes can't. */
+  readonly trust?: PeerTrust;
   readonly clock: Clock;
 }
 
@@ -115,10 +118,12 @@ export abstract class PeerConnection {
     this.smallTransfers = gate("requests with blobs");
     this.uploads = gate("large uploads");
     this.downloads = new Semaphore(`downloads from ${options.baseUrl}`, PEER_DOWNLOADS_MAX_COUNT, 0);
+    const connect = connectorOn(this.timeouts, options.authorities, options.driveSockets);
+    const { trust, baseUrl } = options;
     this.pool = new (undici().Pool)(url.origin, {
       ...WITHOUT_TIMEOUTS,
       connections: 3 * PEER_REQUESTS_MAX_COUNT + PEER_DOWNLOADS_MAX_COUNT,
-      connect: connectorOn(this.timeouts, options.authorities, options.driveSockets),
+      connect: trust ? requiringProof(connect, { ...trust, baseUrl, clock: this.timeouts }) : connect,
       keepAliveTimeout: 30_000,
     });
   }

@@ -1,7 +1,8 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { NodeClient, UuidConflict } from "../../src/peer/node-client.ts";
+import { answeringChallenges } from "../../src/peer/proof.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { isPending } from "../support/fakes/stub.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
@@ -16,11 +17,12 @@ let url: string;
 let answer: Answer;
 
 beforeAll(async () => {
-  server = createServer(async (req, res) => {
+  const handler: RequestListener = async (req, res) => {
     const parts: Buffer[] = [];
     for await (const part of req) parts.push(part as Buffer);
     answer(req, res, Buffer.concat(parts).toString());
-  });
+  };
+  server = createServer(answeringChallenges(handler, () => ["derived-secret", "secret", ""]));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 });

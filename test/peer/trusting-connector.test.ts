@@ -1,16 +1,22 @@
 import { once } from "node:events";
+import type { RequestListener } from "node:http";
 import { createServer, type Server } from "node:https";
 import type { AddressInfo } from "node:net";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { Targets } from "../../src/notifications/targets.ts";
 import { NodeClient } from "../../src/peer/node-client.ts";
+import { answeringChallenges } from "../../src/peer/proof.ts";
 import { selfSigned, selfSignedFiles } from "../support/self-signed.ts";
 
 let server: Server;
 let url: string;
 
 beforeEach(async () => {
-  server = createServer(selfSigned("one"), (_req, res) => res.setHeader("connection", "close").end("{}"));
+  const handler: RequestListener = (_req, res) => res.setHeader("connection", "close").end("{}");
+  server = createServer(
+    selfSigned("one"),
+    answeringChallenges(handler, () => [""]),
+  );
   await once(server.listen(0, "127.0.0.1"), "listening");
   url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
 });

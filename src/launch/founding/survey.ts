@@ -5,7 +5,7 @@ import * as v from "valibot";
 import { nameOf } from "../../cluster/join.ts";
 import { type NeighborAddress, readNeighbor } from "../../cluster/neighbor-address.ts";
 import type { Config } from "../../config/config.ts";
-import { messageOf } from "../../core/errors.ts";
+import { hasCode, messageOf } from "../../core/errors.ts";
 import { listOf, type Parsed, text } from "../../core/json.ts";
 import { MEMBERS_MAX_COUNT, PEER_CONNECT_TIMEOUT_MS } from "../../core/limits.ts";
 import { resolveHost } from "../../gossip/own-endpoint.ts";
@@ -103,7 +103,10 @@ async function askGossipAddress(
 
 async function askUrl({ client, config, machine }: Surveyor, url: string): Promise<SurveyAnswer> {
   const sender = { uuid: `survey-${machine}`, base_url: config.CASK_BASE_URL };
-  const { status, text: body } = await client.post(url, SURVEY_PATH, sender, undefined);
+  const { status, text: body } = await client.post(url, SURVEY_PATH, sender, undefined).catch((error: unknown) => {
+    if (hasCode(error, "FORBIDDEN")) return { status: 403, text: "" };
+    throw error;
+  });
   if (status === 403) return silentAnswer(url, "it has other root credentials, or another CASK_CLUSTER_SECRET");
   if (status !== 200) return silentAnswer(url, `it answers ${status}: see its log`);
   const json = parseJsonObject(body);

@@ -8,7 +8,8 @@ import { HttpServer } from "../../http/server/server.ts";
 import { RETRY_AFTER_SECONDS, sendJson } from "../../http/transfer/responses.ts";
 import { Certificates } from "../../node/certificates.ts";
 import { secretsOf } from "../../node/members.ts";
-import { HEADER } from "../../peer/protocol.ts";
+import { answeringChallenges } from "../../peer/proof.ts";
+import { deriveNodeSecret, HEADER } from "../../peer/protocol.ts";
 import { pathOf } from "../../protocol/routes.ts";
 import { type Founder, SURVEY_PATH } from "./survey.ts";
 
@@ -46,7 +47,7 @@ export class WaitingRoom {
         host,
         port: Number(config[portSetting]),
         portSetting,
-        handler: withLiveness(handler),
+        handler: answeringChallenges(withLiveness(handler), () => secretsOf(config).map(deriveNodeSecret)),
       });
     this.servers = [
       serve("CASK_PORT", main),

@@ -15,6 +15,7 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { sendError } from "../../../src/http/transfer/responses.ts";
 import { thisMachine } from "../../../src/node/machine.ts";
 import { type BlobBody, type RemotePeer, sourceOfBytes } from "../../../src/peer/peer.ts";
+import { answeringChallenges } from "../../../src/peer/proof.ts";
 import { parseNodeInfo } from "../../../src/peer/protocol.ts";
 import { LocalPeer } from "../../../src/replica/local-peer.ts";
 import { readVerified } from "../../../src/replica/verify.ts";
@@ -51,7 +52,7 @@ async function connect(): Promise<void> {
   const context = { ...parts, localPeer, cluster: { uuid: "n" }, secrets: new SecretCheck([SECRET]) };
   const app = express().use(localRoutes(stub({ ...context, readTimeoutMs: 10_000, writeTimeoutMs: 10_000 })));
   app.use(((error, req, res, _next) => sendError(req, res, error, services)) as express.ErrorRequestHandler);
-  server = createServer(app).listen(0, "127.0.0.1");
+  server = createServer(answeringChallenges(app, () => [SECRET])).listen(0, "127.0.0.1");
   await once(server, "listening");
   const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const info = parseNodeInfo({ uuid: "n", base_url, version: "1" });

@@ -12,6 +12,7 @@ import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../../src/core/limits.t
 import { silentLogger } from "../../../src/core/log.ts";
 import { sendError } from "../../../src/http/transfer/responses.ts";
 import { decodeReplicas, encodeAsked, encodeBatch } from "../../../src/peer/batch-protocol.ts";
+import { answeringChallenges } from "../../../src/peer/proof.ts";
 import { LocalPeer } from "../../../src/replica/local-peer.ts";
 import { WriteState } from "../../../src/replica/write-state.ts";
 import type { PeerContext } from "../../../src/serving/context.ts";
@@ -70,7 +71,7 @@ beforeEach(async () => {
   const app = express().use(localRoutes(context as PeerContext));
   app.use(((error, req, res, _next) =>
     sendError(req, res, error, { log: silentLogger(), clock })) as express.ErrorRequestHandler);
-  server = createServer(app).listen(0, "127.0.0.1");
+  server = createServer(answeringChallenges(app, () => [SECRET])).listen(0, "127.0.0.1");
   await once(server, "listening");
 });
 afterEach(async () => {

@@ -5,10 +5,12 @@ import { type Clock, SystemClock } from "../../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { HttpPeer } from "../../../src/peer/http-peer.ts";
 import type { BlobBody, BlobSource, ByteRange } from "../../../src/peer/peer.ts";
+import { answeringChallenges } from "../../../src/peer/proof.ts";
 
 export const BYTES = Buffer.from("what the other node has");
 export const KEY = keyOfBytes(BYTES);
 export const UUID = "the-other-node";
+const NODE_SECRET = "derived";
 
 export type Handler = (req: IncomingMessage, res: ServerResponse) => void;
 export type Headers = Record<string, string>;
@@ -18,10 +20,15 @@ export class OtherNode {
   handler: Handler = () => undefined;
   readonly requests: IncomingMessage[] = [];
   private readonly peers: HttpPeer[] = [];
-  private readonly server = createServer((req, res) => {
-    this.requests.push(req);
-    this.handler(req, res);
-  });
+  private readonly server = createServer(
+    answeringChallenges(
+      (req, res) => {
+        this.requests.push(req);
+        this.handler(req, res);
+      },
+      () => [NODE_SECRET],
+    ),
+  );
 
   /** Starts the server before all tests of a file, and stops it after them. */
   constructor() {
@@ -49,7 +56,7 @@ export class OtherNode {
     const made = new HttpPeer({
       uuid: UUID,
       baseUrl,
-      nodeSecret: () => "derived",
+      nodeSecret: () => NODE_SECRET,
       authorities: undefined,
       batches,
       clock,
