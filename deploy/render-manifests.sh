@@ -7,7 +7,7 @@ target=${1:-$deploy/kubernetes}
 # Four nodes are one more than the replicas, so uploads succeed while one restarts.
 render() {
   text=$(helm template cask "$deploy/chart" --show-only "templates/$1" \
-    --set image=cask,nodes=4,open=true,existingSecret=cask \
+    --set image=cask,nodes=4,existingSecret=cask \
     --set backup.target=s3://my-backups/cask,backup.endpoint=https://s3.example.org)
   echo "# deploy/render-manifests.sh makes this file from the chart."
   printf '%s\n' "$text" | grep -v -e '^# Source: ' -e '^$' -e 'helm.sh/chart:' -e 'managed-by: Helm'

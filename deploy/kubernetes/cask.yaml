@@ -106,6 +106,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: CASK_GOSSIP_ADVERTISE # the DNS name of a new pod may not resolve yet
               value: "[$(POD_IP)]:7946" # the brackets are for IPv6
+            - name: CASK_ACCESS_KEYS_FILE
+              value: "/run/secrets/cask/access-keys"
             - name: CASK_DISK_BACKEND_ROOT
               value: "/data/node"
             - name: CASK_NEIGHBORS

@@ -1,6 +1,7 @@
 # A base for Kustomize. Create the secret once, then apply it, or an overlay that changes the image, the number of nodes or
 # the size of their disks:
-#   kubectl create secret generic cask --from-literal=cluster-secret="$(openssl rand -hex 24)"
+#   kubectl create secret generic cask --from-literal=cluster-secret="$(openssl rand -hex 24)" \
+#     --from-literal=access-keys="admin:$(openssl rand -hex 24):admin"
 #   kubectl apply -k deploy/kubernetes
 # In a cluster with IPv6, the overlay must also set CASK_HOST to "::", which is both IPv6 and IPv4.
 apiVersion: kustomize.config.k8s.io/v1beta1
