@@ -1,6 +1,11 @@
 import { CaskError } from "../core/errors.ts";
 import type { BaseContext, MetricsHandler } from "./context.ts";
 
+const INSPECT = { action: "cask:Inspect", bucket: null } as const;
+
+/** The name of a node often has that of its host. No other series names a bucket, an object, a key or an address. */
+const SERIES_BY_MEMBER = /^\w+\{.*\bmember=".*\n/gm;
+
 /**
  * Serves Prometheus metrics. On a machine with several drives, `machineAddress` gives its console port and the metrics
  * of all its nodes.
@@ -13,12 +18,13 @@ export function metricsHandler(
 ): MetricsHandler {
   return async (req, res, extension) => {
     const isAdmitted = publicMetrics === "all" || publicMetrics === port || (await extension?.admit());
-    if (!isAdmitted) access.check(req, { action: "cask:Inspect", bucket: null });
+    if (!isAdmitted) access.check(req, INSPECT);
     const isForMachine = machineAddress && (port === "s3" || req.socket.localPort === machineAddress.port);
     const text = isForMachine ? await machineAddress.metrics() : (await metrics.page()).text;
     if (text === null) throw new CaskError("DONT_KNOW", "the metrics of this machine's drives did not arrive in time");
     const further = (await extension?.furtherMetrics()) ?? "";
     res.setHeader("content-type", metrics.contentType);
-    res.end(further + text);
+    const isForStranger = publicMetrics === "main" && isAdmitted && !access.may(access.callerOf(req), INSPECT);
+    res.end(further + (isForStranger ? text.replaceAll(SERIES_BY_MEMBER, "") : text));
   };
 }
