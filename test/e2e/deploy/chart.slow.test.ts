@@ -64,7 +64,7 @@ const ALL = {
     const config = configOf({ nodes });
     expect(config.CASK_REPLICATION).toEqual(replicas);
     expect(config.CASK_WRITE_QUORUM ?? replicas).toEqual(quorum);
-    expect(config.CASK_NAMES_QUORUM).toBe(nodes > 5 ? "majority" : "write-quorum");
+    expect(config.CASK_NAMES_QUORUM).toBe("majority");
     expect(config.CASK_NEIGHBORS).toHaveLength(nodes === 1 ? 0 : 1);
   });
 
