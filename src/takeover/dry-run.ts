@@ -5,6 +5,7 @@ import { OWN_FOLDER } from "../config/minio/folder.ts";
 import { MINIO_FOLDER } from "../config/minio/takeover-state.ts";
 import { isSet, readStart, serverSettings } from "../config/minio/translation.ts";
 import { refuseNewMetadataOnShare } from "../config/node-folders.ts";
+import { withDefaults } from "../config/resolve.ts";
 import { CaskError } from "../core/errors.ts";
 import { checkWritable } from "./data-folder.ts";
 import { intactVersions, objectsOf } from "./objects.ts";
@@ -12,15 +13,15 @@ import { Problems } from "./problems.ts";
 import { checkSpace, summaryOf, survey } from "./survey.ts";
 import { inspectVolume } from "./takeover.ts";
 
+/** A dry run serves nobody, so it needs no credentials. */
+const NOT_CHOSEN_YET = { CASK_CLUSTER_SECRET: "not chosen yet", CASK_ACCESS_KEYS: "dry-run:not-chosen-yet:admin" };
+
 /** `cask server --dry-run`. Writes nothing. Rejects with BAD_CONFIG if cask would not start. */
 export async function dryRun(args: readonly string[], env: Environment, print: (line: string) => void): Promise<void> {
   const [folder, second] = readStart(args, env).folders;
   if (!existsSync(path.join(folder, MINIO_FOLDER)))
     throw new CaskError("BAD_CONFIG", `${folder} is not a MinIO volume: it has no ${MINIO_FOLDER}`);
-  const given = serverSettings(
-    args,
-    isSet(env, "CASK_CLUSTER_SECRET") ? env : { ...env, CASK_CLUSTER_SECRET: "not chosen yet" },
-  );
+  const given = serverSettings(args, withDefaults(env, NOT_CHOSEN_YET));
   const { config } = loadConfig(given.env, given.origins);
   refuseNewMetadataOnShare(config.CASK_STATE_DIR);
   const isAlone = !second && config.CASK_NEIGHBORS.length === 0;

@@ -201,9 +201,9 @@ describe("in a folder", () => {
 
   test("a check of settings prints warnings, and what is set", async () => {
     const file = `${await folders.make()}/env`;
-    writeFileSync(file, "CASK_PORT=81\nCASK_ZOME=a\n");
+    writeFileSync(file, "CASK_PORT=81\nOTHER=a\n");
     expect(await cask(`config check ${file}`)).toMatch(
-      /^warning: .*did you mean CASK_ZONE\?\nCASK_PORT +81 +\(file\)\nvalid\nno access keys: .*$/,
+      /^warning: line 2: is not a setting.*\nCASK_PORT +81 +\(file\)\nvalid\nno access keys: .*$/,
     );
     expect(jest.mocked(Terminal.prototype.result).mock.lastCall?.[0]).toMatchObject({
       valid: true,
