@@ -1,12 +1,14 @@
 import { Get } from "../blobs/get.ts";
 import { LateUploads } from "../blobs/late-uploads.ts";
 import { Put } from "../blobs/put.ts";
-import { withdrawTwin } from "../blobs/twins.ts";
+import { REJECTED_UPLOADS_FILE, RejectedUploads } from "../blobs/rejected-uploads.ts";
+import { Twins } from "../blobs/twins.ts";
 import { UncheckedReplicas } from "../blobs/unchecked-replicas.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
 import { UploadJournal } from "../blobs/upload-journal.ts";
 import { SlowPeers } from "../cluster/slow-peers.ts";
 import type { Config } from "../config/config.ts";
+import { Worker } from "../core/async/worker.ts";
 import type { Key } from "../core/key.ts";
 import { memorySizes } from "../core/memory/budget.ts";
 import type { Random } from "../core/random.ts";
@@ -14,18 +16,23 @@ import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
 import { BlobCache } from "../storage/blob-cache.ts";
+import type { FileSystem } from "../storage/fs/file-system.ts";
+import { StateFile } from "../storage/fs/state-file.ts";
 import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
 
-export type Blobs = ReturnType<typeof buildBlobs>;
+const TWINS_LOOK_EVERY_MS = 86_400_000;
+
+export type Blobs = Awaited<ReturnType<typeof buildBlobs>>;
 
 interface BlobsOptions extends Omit<Replicas, "identity">, Pick<Members, "cluster" | "heartbeat">, Services {
   readonly config: Config;
   readonly random: Random;
+  readonly files: FileSystem | undefined;
 }
 
-export function buildBlobs(options: BlobsOptions) {
-  const { backend, localPeer, queue, gaps, writes, cluster, heartbeat, config, clock, log } = options;
+export async function buildBlobs(options: BlobsOptions) {
+  const { backend, localPeer, queue, gaps, writes, cluster, heartbeat, config, clock, random, log } = options;
   const { CASK_MAX_UPLOAD_SIZE: maxUploadBytes, CASK_TRIM_GRACE: trimGraceMs } = config;
   const view = () => cluster.view();
   const cache = new BlobCache(config.CASK_CACHE_BYTES);
@@ -46,7 +53,7 @@ export function buildBlobs(options: BlobsOptions) {
   const slowPeers = new SlowPeers(clock);
   const lateUploads = new LateUploads(memorySizes().stagedBytes / 2);
   const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
-  const journal = new UploadJournal({ view, random: options.random });
+  const journal = new UploadJournal({ view, random });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
   const unchecked = new UncheckedReplicas({ view, vouchServer, log });
   const removeReplica = async (key: Key) => {
@@ -54,10 +61,26 @@ export function buildBlobs(options: BlobsOptions) {
     if (backend.mayBeHere(key)) await localPeer.remove(key);
     cache.delete(key); // a download may have put it back meanwhile
   };
+  const rejected = new RejectedUploads(new StateFile(config.CASK_STATE_DIR, REJECTED_UPLOADS_FILE, options.files), log);
+  await rejected.load();
+  const twins: Twins = new Twins({
+    view,
+    rejected,
+    removeOwn: removeReplica,
+    onNoted: () => twinsWorker.wake(),
+    onWithdrawn: (key, replicas) => {
+      gaps.noteUnknown();
+      queue.add(key, replicas);
+    },
+    clock,
+    log,
+  });
+  const step = (signal: AbortSignal) => twins.step(signal);
+  const twinsWorker = new Worker({ name: "twins", intervalMs: TWINS_LOOK_EVERY_MS, step, clock, random, log });
   const put = new Put({
     ...replication,
     onUnchecked: (node, key, sizeBytes) => void unchecked.check(node, key, sizeBytes),
-    withdrawTwin: (key, nodes) => withdrawTwin(key, nodes, { self: localPeer.uuid, removeOwn: removeReplica, log }),
+    onFailed: (failed) => twins.noteFailure(failed),
     onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,
     journal,
@@ -68,5 +91,5 @@ export function buildBlobs(options: BlobsOptions) {
     maxUploadBytes,
     clock,
   });
-  return { cache, get, put, removeReplica, journal, vouchServer, slowPeers, lateUploads };
+  return { cache, get, put, removeReplica, journal, vouchServer, slowPeers, lateUploads, twins, twinsWorker };
 }

@@ -71,7 +71,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     ),
     ...pick(members, "cluster", "departures"),
     ...pick(replicas, "backend", "writes", "gaps"),
-    ...pick(blobs, "put", "cache"),
+    ...pick(blobs, "put", "cache", "twins"),
     replicator: parts.objectLayer.replicator,
     version: BUILD,
     join: members.gossip?.join ?? null,

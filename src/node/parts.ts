@@ -115,7 +115,7 @@ export async function stopParts(
 
 /** Each part is built from those before it. */
 async function build(dependencies: Required<NodeDependencies>, opened: OpenedBackend, metastore: MetadataStore) {
-  const { config, machine, rates, clock, log } = dependencies;
+  const { config, machine, rates, clock, random, log } = dependencies;
   const metrics = new Metrics();
   const knownMembers = new KnownMembers(config.CASK_STATE_DIR, machine.fileSystem);
   const known = await knownMembers.load();
@@ -128,7 +128,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   await fullDisk.check();
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
-  const blobs = buildBlobs({ ...replicas, ...members, config, clock, random: dependencies.random, log });
+  const blobs = await buildBlobs({ ...replicas, ...members, config, files: machine.fileSystem, clock, random, log });
   const objectLayer = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
   const { objects, replicator, sidecars, collector } = objectLayer;
   const { buckets, history } = objects;
@@ -242,7 +242,7 @@ function buildWorkers({
   });
   const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => orphans.check(signal));
   const purgeWorker = worker("purge", PURGE_LOOK_EVERY_MS, (signal) => erasure.step(signal));
-  const workers = [space, names, purgeWorker];
+  const workers = [space, names, purgeWorker, blobs.twinsWorker];
   if (config.CASK_CLUSTER_SECRET !== undefined) {
     workers.push(worker("placement", config.CASK_HEARTBEAT_INTERVAL, (signal) => members.coordinator.step(signal)));
   }

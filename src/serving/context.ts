@@ -10,6 +10,7 @@ import type { BlobCounter } from "../blobs/counter.ts";
 import type { Get } from "../blobs/get.ts";
 import type { BlobListing } from "../blobs/listing.ts";
 import type { Put } from "../blobs/put.ts";
+import type { Twins } from "../blobs/twins.ts";
 import type { UploadJournal } from "../blobs/upload-journal.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Coordinator } from "../cluster/coordinator.ts";
@@ -253,6 +254,7 @@ export interface StatusContext extends BaseContext {
   readonly replicator: Replicator;
   readonly antiEntropy: Pick<AntiEntropy, "status" | "drain" | "progress" | "compareNow" | "audit" | "auditObstacle">;
   readonly gaps: ReplicaGaps;
+  readonly twins: Pick<Twins, "openCount">;
   readonly erasure: Pick<Erasure, "status">;
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;

@@ -31,7 +31,7 @@ function setUp({ count = 3, writeQuorum = 2 } = {}) {
     lateUploads: new LateUploads(BACKLOG_BYTES),
     inTransit: new InTransit(),
     onUnchecked: jest.fn(),
-    withdrawTwin: jest.fn(),
+    onFailed: jest.fn(),
     onUnderReplicated: jest.fn(),
   };
   let uploadCount = 0;

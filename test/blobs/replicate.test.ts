@@ -1,7 +1,7 @@
 import { getEventListeners } from "node:events";
 import { replicate } from "../../src/blobs/replicate.ts";
-import type { ViewNode } from "../../src/cluster/cluster-view.ts";
-import { type Key, keyOfBytes } from "../../src/core/key.ts";
+import type { FailedUpload } from "../../src/blobs/twins.ts";
+import { keyOfBytes } from "../../src/core/key.ts";
 import { MemoryBackend } from "../../src/storage/memory.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
@@ -203,9 +203,8 @@ describe("an upload that collides", () => {
     const { peers, clock, upload, view } = await setUp();
     prepare(peers);
     const withdrawn: string[] = [];
-    const withdrawTwin = async (_key: Key, nodes: readonly ViewNode[]) =>
-      void withdrawn.push(...nodes.map(({ uuid }) => uuid));
-    const uploading = replicate({ upload, view, clock }, { ...IDLE.put, withdrawTwin });
+    const onFailed = async ({ newHolders }: FailedUpload) => void withdrawn.push(...newHolders.map(({ uuid }) => uuid));
+    const uploading = replicate({ upload, view, clock }, { ...IDLE.put, onFailed });
     await expect(uploading).rejects.toMatchObject({ code: "KEY_COLLISION" });
     return { withdrawn, puts: peers.map((peer) => peer.puts) };
   }

@@ -24,6 +24,7 @@ const WORK: Readonly<Record<string, string>> = {
   index: "writes changes to the SQL index",
   removal: "removes the bytes of deleted objects",
   purge: "erases what a purge leaves in segments, quarantine and the metadata database",
+  twins: "checks failed uploads for SHA-1 collisions",
   drain: "moves the blobs off this node before it is shut down",
 };
 

@@ -68,7 +68,7 @@ function ownHealth(context: StatusContext, voters: string[]): NodeHealth {
 }
 
 function unfinishedWork(context: StatusContext, voters: string[]): Condition | null {
-  const { cluster, writes, replicator, antiEntropy } = context;
+  const { cluster, writes, replicator, antiEntropy, twins } = context;
   const [outOfService] = outOfServiceConditions(context);
   if (outOfService) return outOfService;
   const down = cluster.members().flatMap(({ state, nodeInfo }) => (state === "alive" ? [] : nodeInfo));
@@ -78,6 +78,8 @@ function unfinishedWork(context: StatusContext, voters: string[]): Condition | n
   if (writes.isFailing) return { code: "drive_failing", reason: "can't write to its drive" };
   if (!replicator.provides("completeCopy")) return { code: "fetching_metadata", reason: "is fetching metadata" };
   if (cluster.nodeInfo().incomplete && !writes.isDraining) return { code: "rebuilding", reason: "is being rebuilt" };
+  if (twins.openCount > 0)
+    return { code: "comparing", reason: `checks the replicas of ${formatCount(twins.openCount, "failed upload")}` };
   return antiEntropy.progress().untilMs === null ? { code: "comparing", reason: COMPARING } : null;
 }
 

@@ -28,7 +28,7 @@ export const IDLE = {
     onStored: () => undefined,
     onUnderReplicated: () => undefined,
     onUnchecked: () => undefined,
-    withdrawTwin: async () => undefined,
+    onFailed: async () => undefined,
   },
   heartbeat: { onClusterId: () => undefined },
   incoming: { assertSameCluster: async () => undefined },
