@@ -83,9 +83,9 @@ export class SourceVersion {
 
   /** `stored`: what cask has for this version. It stays where the source does not tell its own value. */
   async attributes(report: AttributeReport, stored: Attributes = {}): Promise<Attributes> {
-    if (this.listed.attributes) return this.listed.attributes;
-    const lock = await this.lock(report, stored);
-    return { ...lock, tags: await this.tags(), acl: await this.acl(report) };
+    const others = this.listed.attributes ?? { ...(await this.lock(report, stored)), tags: await this.tags() };
+    const acl = this.listed.etag === null ? undefined : await this.acl(report);
+    return acl ? { ...others, acl } : others;
   }
 
   /**

@@ -39,8 +39,8 @@ async function move(run: ClientRun, minioUrl: string): Promise<void> {
     const file = { Key, Body: await readFile(join(run.files, Key)), Metadata: { owner: "Ann" }, Tagging: "a=1" };
     await new Upload({ client: minio, params: { Bucket: "photos", ...file, ...HEADERS } }).done();
   }
-  const keys = { MINIO_KEY: key, MINIO_SECRET: secret, CASK_KEY: key, CASK_SECRET: secret };
-  const env = { MINIO_S3: minioUrl, CASK_S3: run.s3[0], ...keys };
+  const keys = { MINIO_KEY: key, MINIO_SECRET: secret, NEW_KEY: key, NEW_SECRET: secret };
+  const env = { MINIO_S3: minioUrl, NEW_S3: run.s3[0], ...keys };
   const [, section = ""] = /^## From MinIO(.*?)^## /ms.exec(await readFile("docs/moving.md", "utf8")) ?? [];
   for (const [, lines = ""] of section.matchAll(/```sh\n(.*?)```/gs)) {
     await command(run, ["sh", "-ec", lines], { env });
