@@ -4,9 +4,9 @@ import { type AccessKey, ANONYMOUS } from "../core/access-key.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
 import type { Random } from "../core/random.ts";
+import type { Logouts } from "../iam/logouts.ts";
 import type { Access } from "./access.ts";
 import { isOwnPage } from "./admin-sessions.ts";
-import type { Logouts } from "./logouts.ts";
 import { isEqualSecret } from "./secret-check.ts";
 
 const LOGIN_MS = 43_200_000;

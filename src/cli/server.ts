@@ -1,5 +1,6 @@
 import { environment } from "../config/config.ts";
 import { readCommandLine, USAGE } from "../config/minio/command-line.ts";
+import { withSettingsInFile } from "../config/minio/translation.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
@@ -20,13 +21,14 @@ export async function server(args: readonly string[]): Promise<void> {
   try {
     if (args[0] === SUPERVISED) return await runDrive(args.slice(1), environment());
     const { values: flags } = readCommandLine(args);
+    const env = withSettingsInFile(environment());
     if (flags["dry-run"]) {
       keepYoungGenerationSmall();
       const { dryRun } = await import("../takeover/dry-run.ts");
-      return await dryRun(args, environment(), (line) => process.stdout.write(`${line}\n`));
+      return await dryRun(args, env, (line) => process.stdout.write(`${line}\n`));
     }
     const level = flags.quiet ? "warn" : "info";
-    await runServer(args, environment(), createLogger({ level, ring: new LogRing() }));
+    await runServer(args, env, createLogger({ level, ring: new LogRing() }));
   } catch (error) {
     const exitCode = error instanceof CaskError ? EXIT_CODES[error.code] : undefined;
     if (exitCode === undefined) throw error;

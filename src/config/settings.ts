@@ -308,7 +308,7 @@ export const SETTINGS = {
   CASK_S3_API_ORIGINS: v.origins({
     default: "",
     example: "https://*.example.com",
-    desc: "Origins that the S3 API allows for buckets without CORS rules, separated by commas; `*`: all, for signed requests",
+    desc: "Origins for S3 buckets without CORS rules, separated by commas; `*`: all, for signed requests",
   }),
   CASK_S3_API_PATH: v.path({
     default: "/",

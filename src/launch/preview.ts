@@ -1,7 +1,7 @@
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Environment } from "../config/config.ts";
-import { readLine } from "../config/minio/translation.ts";
+import { readLine, withSettingsInFile } from "../config/minio/translation.ts";
 import { assertSafeFolders } from "../config/node-folders.ts";
 import { type ResolvedSettings, resolveSettings } from "../config/resolve.ts";
 import { SystemClock } from "../core/async/clock.ts";
@@ -31,7 +31,8 @@ export async function previewStart(command: string, env: Environment): Promise<R
     await assertSafeFolders(resolved.config);
     return resolved;
   }
-  if (way === "server") return previewServer(args.length > 0 ? args : wordsOf(env["MINIO_OPTS"] ?? ""), env);
+  if (way === "server")
+    return previewServer(args.length > 0 ? args : wordsOf(env["MINIO_OPTS"] ?? ""), withSettingsInFile(env));
   if (way !== "start" || args.some((arg) => arg.startsWith("-"))) {
     throw new CaskError("BAD_REQUEST", `--as ${command}: expected node, 'start FOLDER…' or 'server ARGUMENTS'`);
   }

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { rootCertificates } from "node:tls";
 import { type Environment, loadConfig } from "../../src/config/config.ts";
-import { serverSettings } from "../../src/config/minio/translation.ts";
+import { serverSettings, withSettingsInFile } from "../../src/config/minio/translation.ts";
 import { MinioVariables } from "../../src/config/minio/variables.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -114,10 +114,11 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
     expect(new MinioVariables(withFile(text)).get("MINIO_A")).toBe(value);
   });
 
-  test("may not have a setting of cask, which would be lost", () => {
-    const env = { ...ROOT, ...withFile("CASK_BACKUP_PASSWORD=a-password") };
-    expect(() => load(env)).toThrow("Set these in the environment: CASK_BACKUP_PASSWORD");
-    expect(load({ ...env, CASK_BACKUP_PASSWORD: "a-password" }).CASK_BACKUP_PASSWORD).toBe("a-password");
+  test("may have a setting of cask, unless the environment has it too", () => {
+    const env = withFile("CASK_BACKUP_PASSWORD=a-password");
+    const passwordWith = (more = {}) => load(withSettingsInFile({ ...env, ...more })).CASK_BACKUP_PASSWORD;
+    expect(passwordWith()).toBe("a-password");
+    expect(passwordWith({ CASK_BACKUP_PASSWORD: "another" })).toBe("another");
   });
 
   test("names the lines that have no effect or may be meant otherwise", () => {

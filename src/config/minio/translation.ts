@@ -164,6 +164,11 @@ function openId(minio: MinioVariables, name: string): string | undefined {
   return minio.isOff("MINIO_IDENTITY_OPENID_ENABLE") ? undefined : minio.get(`MINIO_IDENTITY_OPENID_${name}`);
 }
 
+/** Adds the settings of cask in MINIO_CONFIG_ENV_FILE, which may ask for protection. Throws BAD_CONFIG. */
+export function withSettingsInFile(env: Environment): Environment {
+  return { ...env, ...new MinioVariables(env).settings };
+}
+
 /** `args`: the arguments after `server`. Throws BAD_CONFIG. */
 export function readLine(args: readonly string[], env: Environment) {
   const { values: flags, positionals } = readCommandLine(args);
@@ -193,12 +198,6 @@ export function serverSettings(args: readonly string[], env: Environment): Given
       `it can't do what these variables promise. Remove them to start anyway:\n  ${broken.join("\n  ")}`,
     );
   }
-  const lost = minio.foreign.filter((name) => name.startsWith("CASK_") && !env[name]?.trim());
-  if (lost.length > 0) {
-    throw cannotStart(
-      `MINIO_CONFIG_ENV_FILE sets only MINIO_… variables. Set these in the environment: ${lost.join(", ")}`,
-    );
-  }
   const warnings = new Set(configFileWarnings(minio));
   const { made, origins } = apply({ ...start, folder: start.folders[0], warn: (text) => warnings.add(text) });
   // A systemd unit puts MINIO_OPTS into the command line.
@@ -210,7 +209,7 @@ export function serverSettings(args: readonly string[], env: Environment): Given
 
 function* configFileWarnings({ ambiguous, foreign }: MinioVariables): Iterable<string> {
   if (foreign.length > 0)
-    yield `MINIO_CONFIG_ENV_FILE sets only MINIO_… variables. These are ignored until you set them in the environment: ${foreign.join(", ")}`;
+    yield `MINIO_CONFIG_ENV_FILE sets only MINIO_… and CASK_… variables. These are ignored until you set them in the environment: ${foreign.join(", ")}`;
   if (ambiguous.length > 0)
     yield `in MINIO_CONFIG_ENV_FILE, a value is the rest of its line, including any #. Check these, and put their values in single quotes: ${ambiguous.join(", ")}`;
 }

@@ -23,8 +23,10 @@ const OFF = /^(off|false|no|0|disabled?)$/i;
 export class MinioVariables {
   /** The variables in MINIO_CONFIG_ENV_FILE that have another value by the rules of `.env` files. */
   readonly ambiguous: readonly string[];
-  /** The variables in MINIO_CONFIG_ENV_FILE that are not MinIO's. They have no effect. */
+  /** The variables in MINIO_CONFIG_ENV_FILE that have no effect. */
   readonly foreign: readonly string[];
+  /** The variables in MINIO_CONFIG_ENV_FILE that are cask's, and that the environment lacks. */
+  readonly settings: Environment;
   private readonly hasCommentedCredential: boolean;
   private readonly env: Environment;
   private readonly values = new Map<string, string>();
@@ -54,7 +56,9 @@ export class MinioVariables {
     this.ambiguous = names.filter((name) => name.startsWith("MINIO_") && inFile[name] !== inDotenv[name]);
     const withComments = parseWholeCredentials(text);
     this.hasCommentedCredential = names.some((name) => inFile[name] !== withComments[name]);
-    this.foreign = names.filter((name) => !name.startsWith("MINIO_"));
+    this.foreign = names.filter((name) => !/^(MINIO|CASK)_/.test(name));
+    const settings = names.filter((name) => name.startsWith("CASK_") && !env[name]?.trim());
+    this.settings = Object.fromEntries(settings.map((name) => [name, inFile[name]]));
     this.add(inFile);
   }
 

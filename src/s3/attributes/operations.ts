@@ -114,7 +114,7 @@ export const getEncryption: Answer = async (exchange) => {
   const { objects, hasEncryptedDisks } = exchange.context;
   const { isEncrypted, kmsKeyId } = await objects.bucketRequests.settings(exchange.request.bucket);
   // MinIO does not report its automatic encryption as a bucket setting.
-  const showsClusterDefault = objects.keySelector.encryptsObjects && exchange.context.minioCompat !== true;
+  const showsClusterDefault = objects.keySelector.clusterEncryptsAll && exchange.context.minioCompat !== true;
   if (!isEncrypted && !showsClusterDefault && !hasEncryptedDisks)
     throw new S3Error(404, "ServerSideEncryptionConfigurationNotFoundError");
   const rule = {
