@@ -105,7 +105,8 @@ describe("an encrypted folder", () => {
   beforeAll(async () => {
     const folder = await folders.make();
     target = join(folder, "backup");
-    server = await Server.start(CASK, join(folder, "data"));
+    // With a master key, the backup would hold the object's ciphertext.
+    server = await Server.start(CASK, join(folder, "data"), { MINIO_KMS_SECRET_KEY: "" });
     server.cliVariables = PASSWORD;
     await server.send("PUT /docs");
     await server.send("PUT /docs/long", LONG_TEXT);

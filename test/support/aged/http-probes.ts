@@ -105,6 +105,7 @@ const PEER_PROBES = [
   peer(`POST ${PATH.local}`, { body: BLOB }),
   peer(`PUT /local/${BLOB_HASH}/`, { body: BLOB }),
   peer(`GET /local/${BLOB_HASH}/`),
+  peer(`DELETE /local/sha1:${hash("sha1", "a blob that was never stored")}/`),
   peer(`POST ${PATH.has}`, { body: { keys: [BLOB_HASH] } }),
   peer(`POST ${PATH.uploads}`, { body: {} }),
   peer(`POST ${PATH.describe}`, { body: { keys: [BLOB_HASH] } }),
