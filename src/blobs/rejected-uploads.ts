@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { CaskError, messageOf } from "../core/errors.ts";
+import { messageOf } from "../core/errors.ts";
 import { isKey, type Key } from "../core/key.ts";
 import type { Logger } from "../core/log.ts";
 import type { StateFile } from "../storage/fs/state-file.ts";
@@ -36,12 +36,14 @@ export class RejectedUploads {
     return this.uploads;
   }
 
-  /** Rejects with BAD_ROOT if the file is damaged. */
+  /** Never rejects: a node that does not start would help nobody to find a twin. */
   async load(): Promise<void> {
-    const json = await this.file.read((value) => v.parse(CONTENT, value));
-    const content = v.safeParse(CONTENT, json ?? { uploads: [] });
-    if (!content.success) throw new CaskError("BAD_ROOT", `${REJECTED_UPLOADS_FILE} is invalid; delete it`);
-    this.uploads = content.output.uploads;
+    try {
+      const json = await this.file.read((value) => v.parse(CONTENT, value));
+      this.uploads = v.parse(CONTENT, json ?? { uploads: [] }).uploads;
+    } catch (error) {
+      this.log.warn({}, `earlier failed uploads will not be checked for a SHA-1 collision: ${messageOf(error)}`);
+    }
   }
 
   /** Replaces an earlier entry for the same bytes, so that a check of it that is under way does not remove this one. */

@@ -118,11 +118,6 @@ export class Buckets {
     return new Map(periods.flatMap(([bucket, seconds]) => (seconds === null ? [] : [[bucket, 1_000 * seconds]])));
   }
 
-  /** Returns the buckets for which a policy has been set. */
-  withPolicy(): string[] {
-    return this.bucketsWith(POLICY);
-  }
-
   private bucketsWith(kind: SettingsRecord): string[] {
     return [...this.metastore.records.allKeys(kind)];
   }

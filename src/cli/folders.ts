@@ -126,9 +126,9 @@ export async function removeFolder(cask: Cask, terminal: Terminal, given: string
     return { deleted: `${bucket}/${name}` };
   });
   const ended = await clusterTime();
-  // An undelete would also bring back what was deleted on purpose before.
+  // Without the times, it would also bring back what was deleted on purpose before or afterwards.
   if (begun && ended)
-    terminal.note(`cask rollback ${place} --to ${localTime(begun)} --until ${localTime(ended)} restores them`);
+    terminal.note(`cask undelete ${place} --since ${localTime(begun)} --until ${localTime(ended)} restores them`);
 }
 
 export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string): Promise<void> {

@@ -12,7 +12,7 @@ import { completion } from "./completion.ts";
 import { addEventCommands, type CommandContext } from "./events.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
 import { groupCommands } from "./help.ts";
-import { listVersions, resolvePointInTime, rollBack } from "./history.ts";
+import { listVersions, resolvePointInTime, rollBack, undeleteSince } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
 import { retire } from "./retire.ts";
@@ -132,7 +132,13 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
   cask
     .command("undelete <object>")
     .description("restore a deleted object, or all in <bucket>/<prefix>/")
-    .action((file) => (file.endsWith("/") ? undeleteFolder : undelete)(client(), terminal(), file));
+    .option("--since <time>", "only those deleted after this time, such as '2 hours ago'")
+    .option("--until <time>", "with --since: only those deleted before this time")
+    .action((file, options) => {
+      if (options.since !== undefined) return undeleteSince(client(), terminal(), file, options);
+      if (options.until !== undefined) throw new CaskError("BAD_REQUEST", "--until needs --since");
+      return (file.endsWith("/") ? undeleteFolder : undelete)(client(), terminal(), file);
+    });
   cask
     .command("mb <buckets...>")
     .description("create buckets; S3 clients need one before their first upload")

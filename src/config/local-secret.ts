@@ -1,6 +1,6 @@
 /**
  * The nodes of `cask start` and of the files in `env/` share a random cluster secret, in a file beside their first
- * folder. Their settings have a placeholder, which everybody knows, and which is therefore never used as a secret.
+ * folder. Their settings have a placeholder, which everybody knows, and which these nodes therefore never use as a secret.
  */
 import { hash } from "node:crypto";
 import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";
@@ -15,6 +15,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 export const LOCAL_SECRET_PLACEHOLDER = "only-for-this-machine";
 
 const SUFFIX = ".secret";
+const NEVER_SET = new Int32Array(new SharedArrayBuffer(4));
 
 /**
  * Replaces the placeholder with the file, which it creates if necessary. `firstFolder` is that of the cluster's first
@@ -26,6 +27,8 @@ export function withLocalSecret(env: Environment, firstFolder?: string): Environ
   const ownFolder = env["CASK_DISK_BACKEND_ROOT"] || SETTINGS.CASK_DISK_BACKEND_ROOT.shown;
   const file = path.resolve(firstFolder ?? path.join(ownFolder, "..", "node0")) + SUFFIX;
   if (!existsSync(file)) create(file);
+  // Another node that starts at the same time may have created the file, and not yet written to it.
+  for (let count = 0; count < 200 && statSync(file).size === 0; count++) Atomics.wait(NEVER_SET, 0, 0, 10);
   const { uid } = statSync(file);
   // In a shared folder, another user may have been first. Some file systems show root as the owner of all files.
   if (uid !== process.geteuid?.() && uid !== 0) {

@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from "node:util";
+import * as v from "valibot";
 import { type BucketSettings, blocksPolicies } from "../buckets/settings.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { FOUND_WITHIN_MS } from "../cluster/join.ts";
@@ -6,10 +8,16 @@ import type { PublicFolder } from "../config/public-folders.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
-import { statementsIn } from "../iam/policy/statement-json.ts";
+import { collection, json } from "../metadata/collection.ts";
 import type { Replicator } from "../metadata/replication/replicator.ts";
+import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { Objects } from "../objects/objects.ts";
-import { isDeclared, withDeclaredPrefixes, withPublicPrefixes } from "../s3/buckets/public-prefixes.ts";
+import { withoutPublicPrefixes, withPublicPrefixes } from "../s3/buckets/public-prefixes.ts";
+
+/** The entries of CASK_PUBLIC_FOLDERS that were last applied, by bucket. A policy does not tell who has set a grant. */
+const DECLARED_FOLDERS = collection("declared-folders/", {
+  folders: json<PublicFolder[]>(v.array(v.object({ bucket: v.string(), prefix: v.string(), mode: v.string() }))),
+});
 
 const LOOK_EVERY_MS = 250;
 const RETRY_EVERY_MS = 2_000;
@@ -24,7 +32,8 @@ interface DeclaredOptions extends Services {
   >;
   readonly cluster: Pick<Cluster, "joined" | "nodeInfo">;
   readonly hasGossip: boolean;
-  readonly replicator: Pick<Replicator, "provides" | "read">;
+  readonly replicator: Pick<Replicator, "provides" | "read" | "write">;
+  readonly metastore: Pick<MetadataStore, "records">;
   readonly objects: Pick<Objects, "buckets" | "bucketRequests">;
 }
 
@@ -45,10 +54,7 @@ export class DeclaredBuckets {
     const folders = [...options.config.CASK_PUBLIC_FOLDERS, ...options.config.CASK_INITIAL_PUBLIC_FOLDERS];
     this.permanent = [...options.config.CASK_BUCKETS, ...folders.map(({ bucket }) => bucket)];
     this.declared = [...this.permanent, ...options.config.CASK_INITIAL_BUCKETS];
-    const { buckets } = options.objects;
-    const opened = buckets
-      .withPolicy()
-      .filter((bucket) => statementsIn(buckets.settings(bucket).policy).some(isDeclared));
+    const opened = options.metastore.records.allKeys(DECLARED_FOLDERS);
     this.pending = new Set([...this.declared, ...opened]);
     this.startedMs = options.clock.nowMs();
   }
@@ -68,6 +74,7 @@ export class DeclaredBuckets {
     for (const bucket of this.pending) {
       try {
         await this.complete(bucket);
+        await this.rememberFolders(bucket);
         this.pending.delete(bucket);
       } catch (error) {
         this.options.log.warn({ err: error }, `could not set up the declared bucket ${bucket}: ${messageOf(error)}`);
@@ -117,20 +124,44 @@ export class DeclaredBuckets {
 
   private policyChange(bucket: string, settings: BucketSettings, exists: boolean): Partial<BucketSettings> | null {
     const { config, log } = this.options;
-    const ofBucket = (folders: readonly PublicFolder[]) => folders.filter((folder) => folder.bucket === bucket);
+    const declared = this.foldersOf(bucket);
+    const left = this.formerFoldersOf(bucket).filter(
+      (former) => !declared.some((each) => isDeepStrictEqual(each, former)),
+    );
+    const closed = left.length > 0 && settings.policy ? withoutPublicPrefixes(bucket, settings.policy, left) : null;
+    const initial = exists ? [] : config.CASK_INITIAL_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
     try {
-      const initial = exists
-        ? null
-        : withPublicPrefixes(bucket, settings.policy, ofBucket(config.CASK_INITIAL_PUBLIC_FOLDERS));
-      const declared = ofBucket(config.CASK_PUBLIC_FOLDERS);
-      const change = withDeclaredPrefixes(bucket, initial?.policy ?? settings.policy, declared) ?? initial;
-      const opensMore = initial !== null || withPublicPrefixes(bucket, settings.policy, declared) !== null;
-      const blocked = opensMore && blocksPolicies(settings);
+      const opened = withPublicPrefixes(bucket, (closed ?? settings).policy, [...declared, ...initial]);
+      const blocked = opened && blocksPolicies(settings);
       if (blocked) throw new Error(`${blocked}. Remove the block, or the entry of CASK_PUBLIC_FOLDERS`);
-      return change;
+      return opened ?? closed;
     } catch (error) {
       log.warn({}, `the declared folders of ${bucket} stay private: ${messageOf(error)}`);
-      return withDeclaredPrefixes(bucket, settings.policy, []);
+      return closed;
     }
+  }
+
+  private foldersOf(bucket: string): PublicFolder[] {
+    return this.options.config.CASK_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
+  }
+
+  /** A corrupt record counts as none, and is written again. */
+  private formerFoldersOf(bucket: string): readonly PublicFolder[] {
+    const record = this.options.metastore.records.get(DECLARED_FOLDERS, bucket);
+    return record.state === "present" ? record.value.folders : [];
+  }
+
+  private async rememberFolders(bucket: string): Promise<void> {
+    const {
+      metastore: { records },
+      replicator,
+    } = this.options;
+    const folders = this.foldersOf(bucket);
+    if (isDeepStrictEqual(folders, this.formerFoldersOf(bucket))) return;
+    const store = () =>
+      folders.length > 0
+        ? records.put(DECLARED_FOLDERS, bucket, { folders })
+        : records.delete(DECLARED_FOLDERS, bucket);
+    await replicator.write({ needs: "current", store });
   }
 }

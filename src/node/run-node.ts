@@ -7,7 +7,7 @@ import { assertSafeFolders, foldersOf } from "../config/node-folders.ts";
 import { resolveSettings } from "../config/resolve.ts";
 import { hasSettingFiles, readSettingFiles } from "../config/setting-files.ts";
 import { establishTrust, serversIn } from "../config/trust.ts";
-import { CaskError } from "../core/errors.ts";
+import { CaskError, messageOf } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
 import { shareWarnings } from "../core/network-share.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
@@ -59,7 +59,9 @@ async function main({
   for (const warning of [...warnings, ...shareWarnings(config.CASK_STATE_DIR)]) log.warn({}, warning);
   if (!address) logBudget(config, log); // with several drives, the supervisor logs the budget of the whole machine
   for (const folder of foldersOf(config)) {
-    await useUpMarker(folder);
+    await useUpMarker(folder).catch((error: unknown) =>
+      log.warn({}, `${folder} is not checked for a missing drive while its marker stays: ${messageOf(error)}`),
+    );
     await rememberMount(folder);
   }
   const stopper = new AbortController();

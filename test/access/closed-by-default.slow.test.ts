@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { startNode } from "../../src/node/start-node.ts";
 import { allow, BOSS, forEverybody, type PolicyNode, startPolicyNode, type Who } from "../support/access/policies.ts";
 import { startNodes, untilComplete } from "../support/processes/local-nodes.ts";
@@ -48,6 +49,15 @@ describe("what was deleted or overwritten", () => {
     const tabsFor = async (who: Who) => (await node.http(who, "GET /files/docs/", "", { accept: "text/html" })).body;
     expect(await tabsFor(READER)).not.toContain("Deleted objects");
     expect(await tabsFor(WRITER)).toContain("Deleted objects");
+  });
+
+  test("has no ETag in a reader's change feed", async () => {
+    const { cursor } = JSON.parse((await node.http(BOSS, "GET /files/docs/?events")).body);
+    await withdrawSecrets();
+    const feedOf = async (who: Who) => (await node.http(who, `GET /files/docs/?events&cursor=${cursor}`)).body;
+    expect(await feedOf(WRITER)).toContain(hash("md5", "secret"));
+    expect(await feedOf(READER)).not.toContain(hash("md5", "secret"));
+    expect(await feedOf(READER)).toContain(hash("md5", "harmless"));
   });
 
   test("stays readable as a noncurrent version in a bucket with versioning", async () => {

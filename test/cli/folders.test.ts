@@ -78,7 +78,7 @@ test("deletes a folder only after a yes, and restores it", async () => {
   answer("y\n");
   expect(await cask("rm -r old/a")).toEqual([
     "old/a/  deleted 2 objects with 2 bytes",
-    expect.stringMatching(/^cask rollback old\/a\/ --to \S+ --until \S+ restores them$/),
+    expect.stringMatching(/^cask undelete old\/a\/ --since \S+ --until \S+ restores them$/),
   ]);
   expect(await namesIn("old")).toEqual(["ab"]);
   await cask("rm -r --yes old");
@@ -91,8 +91,12 @@ test("advises a command that undoes only this deletion", async () => {
   await cask("rm web/site/withdrawn");
   const advice = (await cask("rm -r --yes web/site")).at(-1) as string;
   await store("web/site/later", "x");
-  await cask(`${advice.replace(/^cask | restores them$/g, "")} --yes`);
+  const command = advice.replace(/^cask | restores them$/g, "");
+  // Without its end, the period also has the upload, like one that an application makes during the deletion.
+  await cask(command.replace(/ --until .*/, ""));
   expect(await namesIn("web")).toEqual(["site/later", "site/page"]);
+  await cask("rm web/site/page");
+  await expect(cask(command)).rejects.toThrow("no objects that were deleted in that time");
 });
 
 test.each([

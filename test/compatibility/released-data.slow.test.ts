@@ -1,4 +1,5 @@
 /** Whatever a release stored opens whole. `test/fixtures/write-release-data.ts` wrote the fixtures. Needs a build. */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
@@ -15,6 +16,7 @@ import { importFully } from "../support/import/command.ts";
 import { firstOrAll } from "../support/long-run.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { type PackedFolder, unpackFolder } from "../support/storage/packed-folder.ts";
+import { allEncrypted } from "../support/takeover/sample.ts";
 import { CASK, Server } from "../support/takeover/server.ts";
 
 const folders = new TemporaryFolders();
@@ -99,12 +101,7 @@ test.each(firstOrAll(1, ["encrypted", "plain"]))(
     const replacement = await Server.start(CASK, await folders.make(), env);
     Object.assign(replacement.cliVariables, password);
     await replacement.cask("restore", target, "--keys");
-    // The replacement has a master key from its start, so it encrypts the versions that were plaintext too.
-    const encrypted = Object.entries(observed).map(([path, seen]) => {
-      const isVersion = typeof seen === "object" && seen !== null && "etag" in seen;
-      return [path, isVersion ? { "x-amz-server-side-encryption": "AES256", ...seen } : seen];
-    });
-    expect(await observe(replacement)).toEqual(Object.fromEntries(encrypted));
+    expect(await observe(replacement)).toEqual(allEncrypted(observed));
   },
 );
 

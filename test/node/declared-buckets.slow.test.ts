@@ -3,6 +3,7 @@ import { FOUND_WITHIN_MS } from "../../src/cluster/join.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { DeclaredBuckets } from "../../src/node/declared-buckets.ts";
 import { startNode } from "../../src/node/start-node.ts";
+import { allow, forEverybody } from "../support/access/policies.ts";
 import { spyLog, stub } from "../support/fakes/stub.ts";
 import { startNodes } from "../support/processes/local-nodes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -15,8 +16,8 @@ afterAll(() => folders.removeAll());
 async function start(folder: string, settings: Record<string, string>) {
   const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: folder, CASK_STATE_DIR: folder, CASK_KEEP_FREE: "0" };
   const node = await startNode({ ...disk, CASK_S3_API_PORT: "0", CASK_ADMIN_KEY: "boss:a-secret", ...settings });
-  const send = (method: string, path: string) =>
-    sendSigned(node.s3Url, { method, path, body: "", headers: {} }, { name: "boss", secret: "a-secret" });
+  const send = (method: string, path: string, body = "") =>
+    sendSigned(node.s3Url, { method, path, body, headers: {} }, { name: "boss", secret: "a-secret" });
   const statusesOf = (...paths: string[]) =>
     Promise.all(paths.map(async (path) => (await fetch(node.s3Url + path)).status));
   return { ...node, send, statusesOf };
@@ -40,6 +41,31 @@ test("a start creates what is missing, keeps only the declared folders open, and
     node = await start(folder, {});
     expect(await node.statusesOf(...paths)).toEqual([403, 403, 403, 403]);
     expect((await node.send("GET", "/site/docs/a")).status).toBe(200);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("a folder that leaves the setting is taken out of statements that a client has merged", async () => {
+  const folder = await folders.make();
+  const settings = { CASK_PUBLIC_FOLDERS: "site/declared:download" };
+  let node = await start(folder, settings);
+  try {
+    for (const path of ["/site/declared/a", "/site/own/a"]) await node.send("PUT", path);
+    const prefixes = { StringEquals: { "s3:prefix": ["declared/", "own/"] } };
+    const merged = forEverybody(
+      allow("GetBucketLocation", "site"),
+      allow("ListBucket", "site", prefixes),
+      allow("GetObject", "site/declared/* site/own/*"),
+    );
+    expect((await node.send("PUT", "/site?policy", merged)).status).toBe(204);
+    const paths = ["/site/declared/a", "/site?prefix=declared/", "/site/own/a", "/site?prefix=own/"];
+    await node.stop();
+    node = await start(folder, settings);
+    expect(await node.statusesOf(...paths)).toEqual([200, 200, 200, 200]);
+    await node.stop();
+    node = await start(folder, {});
+    expect(await node.statusesOf(...paths)).toEqual([403, 403, 200, 200]);
   } finally {
     await node.stop();
   }
@@ -102,13 +128,13 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
       },
       cluster: { joined, nodeInfo: () => ({ has_data }) },
       hasGossip: true,
-      replicator: { provides: () => isComplete, read: async (query: () => unknown) => query() },
+      replicator: { provides: () => isComplete, read: async (query: () => unknown) => query(), write: jest.fn() },
+      metastore: { records: { allKeys: () => [], get: () => ({ state: "absent" }) } },
       objects: {
         buckets: {
           assertIntact: jest.fn(),
           exists: () => false,
           deleted: { named: () => [] },
-          withPolicy: () => [],
           settings: () => settings,
         },
         bucketRequests: { set },

@@ -37,8 +37,9 @@ export async function answerFeed({ context, req, res }: ObjectExchange, bucket: 
   const page = isOnlyCursor
     ? { events: [], cursor: opened, hasMore: false }
     : await feed.next(opened, { ...asked, select, authorize: () => watcher.authorize() });
+  const isHidden = access.versionsHiddenFrom(caller());
   const answer: ChangesAnswer = {
-    events: page.events.map(eventJson),
+    events: page.events.map((event) => eventJson(event, isHidden(event.version))),
     cursor: textOfCursor(page.cursor),
     more: page.hasMore,
   };
@@ -52,13 +53,15 @@ function numberIn(query: URLSearchParams, name: string, min: number, max: number
   throw new CaskError("BAD_REQUEST", `${name}: expected a number from ${min} to ${max}`);
 }
 
-function eventJson(event: ObjectEvent): ChangeEvent {
+/** `isHidden`: the caller may no longer read the version. Its ETag would confirm a guess of a short secret. */
+function eventJson(event: ObjectEvent, isHidden: boolean): ChangeEvent {
   const { kind, version, timeMs, sequencer } = event;
   return {
     type: isCreation(event) ? "created" : "deleted",
     name: version.name,
     time: new Date(timeMs).toISOString(),
-    ...(isCreation(event) && { size: event.version.sizeBytes, etag: etagOf(event.version) }),
+    ...(isCreation(event) && { size: event.version.sizeBytes }),
+    ...(isCreation(event) && !isHidden && { etag: etagOf(event.version) }),
     version_id: version.id,
     ...(event.isNoncurrent && { noncurrent: true }),
     kind,

@@ -1,11 +1,14 @@
-import { isDeepStrictEqual } from "node:util";
+import * as v from "valibot";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import type { PublicFolder } from "../../config/public-folders.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 import { isCovered, type StatementJson, statementsIn } from "../../iam/policy/statement-json.ts";
 
 const EMPTY_POLICY = '{"Version":"2012-10-17"}';
-const DECLARED_SID = "CaskPublicFolders";
+const LOCATION = "s3:GetBucketLocation";
+const ONLY_BELOW = v.strictObject({
+  StringEquals: v.strictObject({ "s3:prefix": v.union([v.string(), v.array(v.string())]) }),
+});
 
 const WRITING = ["s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipartUploadParts", "s3:PutObject"];
 
@@ -24,31 +27,54 @@ export function withPublicPrefixes(
 }
 
 /**
- * Returns settings whose bucket policy has exactly the statements for these prefixes of CASK_PUBLIC_FOLDERS, besides
- * those that others have set. Returns null if `policy` already does. The Sid tells the two kinds apart, so that a
- * prefix closes when it leaves the setting. An equal statement without a Sid is taken for one that a release up to 0.10
- * added.
+ * Returns settings whose bucket policy no longer has the grants for these prefixes. Clients merge statements when they
+ * change a policy, so this takes single actions, resources and prefixes out of them, and leaves the rest.
  */
-export function withDeclaredPrefixes(
+export function withoutPublicPrefixes(
   bucket: string,
   policy: string | null,
   prefixes: readonly PublicFolder[],
-): Partial<BucketSettings> | null {
-  const wanted = prefixes.flatMap(statementsFor);
-  const former = statementsIn(policy);
-  const statements = former.filter((each) => !isDeclared(each) && !wanted.some((own) => isDeepStrictEqual(own, each)));
-  for (const [index, each] of wanted.entries()) {
-    if (!isCovered(each, statements)) statements.push({ Sid: `${DECLARED_SID}${index + 1}`, ...each });
+): Pick<BucketSettings, "policy"> & Partial<BucketSettings> {
+  let statements = statementsIn(policy);
+  for (const grant of prefixes.flatMap(statementsFor)) statements = statements.flatMap((each) => without(each, grant));
+  // The owner's own prefixes need the bucket's location too, so that goes only with the last of them.
+  if (statements.every(({ Effect, Action }) => Effect === "Allow" && String(Action) === LOCATION)) {
+    return { policy: null, publicPrefixes: [] };
   }
-  const isKept = (each: StatementJson) => statements.some((other) => isDeepStrictEqual(each, other));
-  if (statements.length === former.length && former.every(isKept)) return null;
-  if (statements.length === 0) return { policy: null, publicPrefixes: [] };
-  const document = JSON.parse(policy ?? EMPTY_POLICY) as object;
-  return settingsOfPolicy(JSON.stringify({ ...document, Statement: statements }), bucket);
+  return settingsOfPolicy(JSON.stringify({ ...JSON.parse(policy ?? EMPTY_POLICY), Statement: statements }), bucket);
 }
 
-export function isDeclared({ Sid }: StatementJson): boolean {
-  return typeof Sid === "string" && Sid.startsWith(DECLARED_SID);
+/** `grant` has one resource, and at most one prefix as its condition. */
+function without(statement: StatementJson, grant: StatementJson): StatementJson[] {
+  const resources = [statement.Resource].flat();
+  const actions = [statement.Action].flat();
+  const otherResources = resources.filter((each) => each !== String(grant.Resource));
+  const otherActions = actions.filter((each) => each === LOCATION || !grant.Action.includes(each));
+  const isConcerned = otherResources.length < resources.length && otherActions.length < actions.length;
+  if (statement.Effect !== "Allow" || !isConcerned) return [statement];
+  const [prefix] = listedPrefixesOf(grant);
+  if (prefix !== undefined) {
+    const prefixes = listedPrefixesOf(statement);
+    if (!prefixes.includes(prefix)) return [statement];
+    const others = prefixes.filter((each) => each !== prefix);
+    return others.length === 0 ? [] : [{ ...statement, Condition: onlyBelow(others) }];
+  }
+  if (statement.Condition !== undefined) return [statement];
+  const parts = [
+    { ...statement, Resource: otherResources },
+    { ...statement, Sid: undefined, Action: otherActions, Resource: grant.Resource },
+  ];
+  return parts.filter(({ Action, Resource }) => Action.length > 0 && Resource.length > 0);
+}
+
+function onlyBelow(prefixes: readonly string[]) {
+  return { StringEquals: { "s3:prefix": prefixes } };
+}
+
+/** Empty unless the statement has no other condition than that of `onlyBelow`. */
+function listedPrefixesOf({ Condition }: StatementJson): string[] {
+  const parsed = v.safeParse(ONLY_BELOW, Condition);
+  return parsed.success ? [parsed.output.StringEquals["s3:prefix"]].flat() : [];
 }
 
 /** These are the actions by which `mc anonymous get` recognises each mode. */
@@ -60,9 +86,9 @@ function statementsFor({ bucket, prefix, mode }: PublicFolder): StatementJson[] 
   if (mode === "read") return [allow(objects, ["s3:GetObject"])];
   const reads = mode !== "upload";
   const writes = mode !== "download";
-  const below = prefix === "" ? {} : { Condition: { StringEquals: { "s3:prefix": [prefix] } } };
+  const below = prefix === "" ? {} : { Condition: onlyBelow([prefix]) };
   return [
-    allow(bucket, ["s3:GetBucketLocation", ...(writes && prefix === "" ? ["s3:ListBucketMultipartUploads"] : [])]),
+    allow(bucket, [LOCATION, ...(writes && prefix === "" ? ["s3:ListBucketMultipartUploads"] : [])]),
     ...(reads ? [allow(bucket, ["s3:ListBucket"], below)] : []),
     allow(objects, [...(reads ? ["s3:GetObject"] : []), ...(writes ? WRITING : [])]),
   ];

@@ -16,7 +16,7 @@ import { Relay, type Relayed } from "../../support/import/relay.ts";
 import { nightly } from "../../support/long-run.ts";
 import { eventually, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
-import { keyOf, noise, record, versionsOf, Writer } from "../../support/takeover/sample.ts";
+import { allEncrypted, keyOf, noise, record, versionsOf, Writer } from "../../support/takeover/sample.ts";
 import { CASK, hasMinio, MINIO, ROOT, Server } from "../../support/takeover/server.ts";
 
 const isPossible = hasMinio();
@@ -68,7 +68,7 @@ const keysIn = async (bucket: string) => (await versionsOf(cask, bucket)).map(({
 const replacing =
   (pattern: RegExp, by: string) =>
   ({ body }: Relayed) => ({ body: Buffer.from(body.toString().replace(pattern, by)) });
-const expectSame = async () => expect(await record(cask)).toEqual(await record(minio));
+const expectSame = async () => expect(await record(cask)).toEqual(allEncrypted(await record(minio)));
 
 check("keeps all that a takeover keeps, only reads, and downloads nothing in a dry or repeated run", async () => {
   await start({}, { MINIO_COMPRESSION_ENABLE: "on", MINIO_COMPRESSION_ALLOW_ENCRYPTION: "on" });

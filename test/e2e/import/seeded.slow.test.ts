@@ -11,7 +11,7 @@ import { Fleet } from "../../support/machines/fleet.ts";
 import { PORTS, whyNoMachines } from "../../support/machines/machine.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
-import { record } from "../../support/takeover/sample.ts";
+import { allEncrypted, record } from "../../support/takeover/sample.ts";
 import { CASK, hasMinio, MINIO, ROOT, Server, VARIABLES } from "../../support/takeover/server.ts";
 
 const whyNot = hasMinio() ? whyNoMachines() : "minio is not installed";
@@ -65,7 +65,7 @@ async function move(seed: number, cask: To, roundCount: number): Promise<Server>
 check.each(firstOrAll(1, SEEDS))("after the last run, clients see the same on both: seed %i", async (seed) => {
   const cask = await Server.start(CASK, join(await folders.make(), "data"));
   const minio = await move(seed, cask, ROUNDS_COUNT);
-  expect(await record(cask)).toEqual(await record(minio));
+  expect(await record(cask)).toEqual(allEncrypted(await record(minio)));
 });
 
 check.each(firstOrAll(1, SEEDS))(

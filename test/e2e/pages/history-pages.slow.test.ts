@@ -149,7 +149,7 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await expectAccessible();
   }, 60_000);
 
-  it("shows visitors no history, and lets readers change nothing", async () => {
+  it("shows visitors and readers no history, and lets them change nothing", async () => {
     const ask = (path: string, by?: string, init: RequestInit = {}) => {
       const headers = { accept: "text/html", ...(by && { authorization: `Bearer secret-of-${by}` }) };
       return fetch(`${node.url}/files/site/${path}`, { headers, ...init });
@@ -158,13 +158,13 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     expect(await (await ask("")).text()).not.toContain("History");
     for (const path of ["?as_of=", "?details=index"]) {
       expect((await ask(path)).status).toBe(401);
-      const text = await (await ask(path, "reader")).text();
-      expect(text.includes("History")).toBe(true);
-      expect(/Roll back|Restore/.test(text)).toBe(false);
+      expect(await (await ask(path, "reader")).text()).not.toMatch(/Roll back|Restore|9 bytes/);
     }
+    expect((await ask("?as_of=2020-01-01T00:00", "reader")).status).toBe(403);
+    expect((await ask("?details=index", "reader")).status).toBe(200);
     expect((await ask("?details=index", "reader", { method: "POST", body: "action=restore&version=1" })).status).toBe(
       403,
     );
-    for (const time of ["soon", "2999-01-01T00:00"]) expect((await ask(`?as_of=${time}`, "reader")).status).toBe(400);
+    for (const time of ["soon", "2999-01-01T00:00"]) expect((await ask(`?as_of=${time}`, "writer")).status).toBe(400);
   });
 });

@@ -6,6 +6,9 @@ import { until } from "./processes.ts";
 
 export const SECRET = "a secret for tests";
 
+/** Nodes with access keys need one with this secret. Those without ignore it. */
+const STATUS_TOKEN = "secret-of-boss";
+
 /** Starts nodes in this process, and resolves when they know each other. They are `node0`, `node1`, … */
 export async function startNodes(
   count: number,
@@ -44,5 +47,7 @@ export async function hasJoined(url: string, othersCount: number): Promise<boole
 }
 
 async function statusAt(url: string): Promise<Status> {
-  return (await (await fetch(`${url}/status/`, { headers: { "x-cask-cluster-secret": SECRET } })).json()) as Status;
+  return (await (
+    await fetch(`${url}/status/`, { headers: { authorization: `Bearer ${STATUS_TOKEN}` } })
+  ).json()) as Status;
 }

@@ -252,3 +252,12 @@ export async function record(server: Pick<Server, "s3" | "send">): Promise<Recor
   }
   return seen;
 }
+
+/** What `record` shows after a copy to a server with a master key, which also encrypts the versions that were plaintext. */
+export function allEncrypted(seen: Record<string, unknown>): Record<string, unknown> {
+  const entries = Object.entries(seen).map(([path, value]) => {
+    const isVersion = typeof value === "object" && value !== null && "etag" in value;
+    return [path, isVersion ? { "x-amz-server-side-encryption": "AES256", ...value } : value];
+  });
+  return Object.fromEntries(entries);
+}
