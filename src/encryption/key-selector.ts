@@ -38,6 +38,8 @@ export interface KeySelectorOptions
 
 /** Decides whether to encrypt a new object, and with which key. A master key is used only once all nodes have it. */
 export class KeySelector {
+  /** Set during a takeover, whose objects are not new: each stays as MinIO has stored it on the same disk. */
+  encryptsOnlyOnRequest = false;
   private readonly options: KeySelectorOptions;
   private readonly comparing = new SharedRun(() => this.compare());
   private readonly flags: () => ReadonlySet<string>;
@@ -68,6 +70,7 @@ export class KeySelector {
    */
   get encryptsObjects(): boolean {
     const { keyring } = this.options;
+    if (this.encryptsOnlyOnRequest) return false;
     if (!keyring.isEmpty || this.clusterEncryptsAll) return true;
     const confirmed = [...this.flags()].map((name) => name.slice(KEY_ROWS.length));
     return confirmed.some((id) => id !== CUSTOMER_KEY && keyring.stateOf(id) === "missing");

@@ -40,14 +40,16 @@ export class MinioVolumes {
 
   /** Takes the command line and the variables of the drive's node. */
   async copy(...start: Parameters<typeof serverSettings>): Promise<void> {
-    // A read-only server must get its data too.
+    // Each object is encrypted if it was, and a read-only server must get its data too.
     const config = {
       ...loadConfig(serverSettings(...start).env).config,
+      CASK_ENCRYPT_ALL: false,
       CASK_WRITEABLE: true,
     };
-    await withOfflineNode({ ...this.services, config }, async (node) => this.takeover?.copy(node)).catch(
-      throwTakeoverFailure,
-    );
+    await withOfflineNode({ ...this.services, config }, async (node) => {
+      node.objects.keySelector.encryptsOnlyOnRequest = true;
+      await this.takeover?.copy(node);
+    }).catch(throwTakeoverFailure);
   }
 
   async close(): Promise<void> {

@@ -20,7 +20,7 @@ import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { fuzzVolume } from "../../support/takeover/fuzz.ts";
-import { keyOf, noise, record, versionsOf, Writer, writeSample } from "../../support/takeover/sample.ts";
+import { allEncrypted, keyOf, noise, record, versionsOf, Writer, writeSample } from "../../support/takeover/sample.ts";
 import { CASK, hasMinio, MINIO, ROOT, Server, VARIABLES } from "../../support/takeover/server.ts";
 
 const isPossible = hasMinio();
@@ -122,7 +122,7 @@ nightly(check)("a backup restores version ids and MinIO's behaviour, and exports
   );
   const second = await Server.start(CASK, await newFolder());
   await second.cask("restore", backup, "--keys");
-  expect(await record(second)).toEqual(sample.seen);
+  expect(await record(second)).toEqual(allEncrypted(sample.seen));
   await expectMinioCompat(second);
 });
 
