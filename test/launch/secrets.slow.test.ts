@@ -146,7 +146,7 @@ describe("after the loss of the only drive", () => {
   const UNCUT = "test/fixtures/uncut-password.txt";
   const COMMENTED = { MINIO_CONFIG_ENV_FILE: "test/fixtures/commented-password.txt" };
   const WHOLE_LINE = { MINIO_ROOT_PASSWORD: '"another-password" # production' };
-  const DEFAULT = { MINIO_ROOT_USER: undefined, MINIO_ROOT_PASSWORD: undefined };
+  const DEFAULT = { MINIO_ROOT_USER: "minioadmin", MINIO_ROOT_PASSWORD: "minioadmin" };
 
   test.each([
     ["the same root credentials restore", {}, {}, true],
@@ -155,7 +155,7 @@ describe("after the loss of the only drive", () => {
     ["another password does not restore", {}, OTHER, false],
     ["the master key with another password restores", withKeys(OLD), { ...withKeys(NEW, OLD), ...OTHER }, true],
     ["the password without the master key does not restore", withKeys(OLD), withKeys(NEW), false],
-    ["the default password does not restore", DEFAULT, DEFAULT, false],
+    ["MinIO's default password does not restore", DEFAULT, DEFAULT, false],
   ])("%s access keys and policies", async (_what, before, after, isRestored) => {
     const Statement = [{ Effect: "Allow", Action: "s3:*", Resource: "arn:aws:s3:::*" }];
     const backup = await onEmptyDrive(before, async (send) => {

@@ -12,7 +12,6 @@ export const ROOT = { name: "root", secret: "secret-of-root" };
 const VARIABLES = {
   MINIO_ROOT_USER: ROOT.name,
   MINIO_ROOT_PASSWORD: ROOT.secret,
-  MINIO_KMS_SECRET_KEY: `main:${btoa("a master key for this campaign..")}`,
   MINIO_BROWSER: "off",
   MINIO_UPDATE: "off",
   CASK_MINIO_COMPAT: "true",

@@ -71,6 +71,8 @@ export interface SimSettings {
   readonly staleReads?: StaleReads;
   /** With these keys, all files are encrypted. */
   readonly encryptionKeys?: readonly string[];
+  /** Uploads stay plaintext beside a master key, like the objects of a store that got its key later. */
+  readonly keepsPlaintext?: boolean;
   /** CASK_PLACEMENT=table. */
   readonly usesTable: boolean;
   readonly segments: {
@@ -290,6 +292,7 @@ export class NodeRun implements ServingNode {
     const parts = await buildParts({ ...dependencies, wiring, rates }, disk, metastore);
     const { cluster, placements, heartbeat } = parts.members;
     const { objects, exchange, decider, comparison, multipart, uniqueObjects } = parts.objectLayer;
+    objects.keySelector.encryptsOnlyOnRequest = this.settings.keepsPlaintext === true;
     Object.assign(this, { namesExchange: exchange, decider });
     const { localPeer, identity } = parts.replicas;
     Object.assign(this, { parts, cluster, placements, heartbeat, objects, comparison, multipart, uniqueObjects });

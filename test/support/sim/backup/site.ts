@@ -53,6 +53,7 @@ export class Site {
       filesKeepMs: HOUR_MS,
       spareSeriesCount,
       usesTable: false,
+      keepsPlaintext: true,
       segments: { segmentBlobMaxBytes: 40_000 },
       variables: {
         CASK_NAMES_QUORUM: nodes > 3 ? "majority" : "write-quorum",
