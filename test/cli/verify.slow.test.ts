@@ -8,6 +8,7 @@ import { KIB } from "../../src/core/limits.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { SECRET, startNodes, untilComplete } from "../support/processes/local-nodes.ts";
+import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { s3ClientFor } from "../support/s3/s3-client.ts";
 import { withStrayFooter } from "../support/storage/stray-footer.ts";
@@ -115,6 +116,7 @@ test("intact versions of all kinds are good, and delete markers are not counted"
   await put("large", { Body: randomBytes(3_000 * KIB) });
   await fetch(`${node.url}/files/docs/plain-http`, { method: "PUT", body: "text" });
   await addMasterKey();
+  await until("the restarted node can list its blobs", async () => (await verify()).exitCode === 0);
   await copy();
   await s3.send(new S3.DeleteObjectCommand({ Bucket, Key: "source" }));
 
