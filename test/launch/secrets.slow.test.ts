@@ -11,7 +11,7 @@ import { createNode } from "../../src/node/node.ts";
 import { type DriveAttributes, OwnDrive } from "../../src/node/own-drive.ts";
 import { lockFolder } from "../../src/storage/fs/folder-lock.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { launchServices, opened } from "../support/machines/opened.ts";
+import { launchServices, opened, ROOT_VARIABLES } from "../support/machines/opened.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -194,7 +194,7 @@ test("a second server on the same drive is refused before it writes anything", a
 
 test("a start with a new master key that never serves leaves the secret readable without that key", async () => {
   const secret = await secretOf(at("d1"));
-  await openMachine([at("d1")], withKeys(NEW), launchServices());
+  await openMachine([at("d1")], { ...ROOT_VARIABLES, ...withKeys(NEW) }, launchServices());
   expect(await secretOf(at("d1"))).toBe(secret);
 });
 
