@@ -7,7 +7,7 @@ import { CaskError, hasCode, ignoring, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
-import { localTime } from "./times.ts";
+import { localTime, timeIn } from "./times.ts";
 import { counted, placeIn, putFiles, sourceOf, writeWhole } from "./transfers.ts";
 
 const FILES_CONCURRENCY = 4;
@@ -131,9 +131,17 @@ export async function removeFolder(cask: Cask, terminal: Terminal, given: string
     terminal.note(`cask undelete ${place} --since ${localTime(begun)} --until ${localTime(ended)} restores them`);
 }
 
-export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string): Promise<void> {
+export interface Period {
+  readonly since?: string;
+  readonly until?: string;
+}
+
+export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string, period: Period): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
-  const items = some(deletedFiles(cask, terminal, bucket, prefix), place, "deleted objects that can be restored");
+  const hasPeriod = (period.since ?? period.until) !== undefined;
+  const wanted = hasPeriod ? await namesDeletedIn(cask, terminal, place, period) : undefined;
+  const what = `deleted objects that can be restored${hasPeriod ? " from that time" : ""}`;
+  const items = some(deletedFiles(cask, terminal, { bucket, prefix, wanted }), place, what);
   await runWithProgress(terminal, { done: "restored", place, items }, async ({ name }) => {
     try {
       const restored = await cask.bucket(bucket).undelete(name);
@@ -145,18 +153,32 @@ export async function undeleteFolder(cask: Cask, terminal: Terminal, place: stri
   });
 }
 
+/** Returns the object keys whose last change is a deletion within the period. */
+async function namesDeletedIn(cask: Cask, terminal: Terminal, place: string, period: Period): Promise<Set<string>> {
+  const { bucket, name: prefix } = placeIn(place);
+  const { now } = await cask.bucket(bucket).times(prefix);
+  const [first, last] = [period.since, period.until].map((text) =>
+    text === undefined ? undefined : timeIn(text, now.getTime(), terminal),
+  );
+  const names = new Set<string>();
+  for await (const { name, deleted, state, since } of cask.bucket(bucket).versions({ prefix })) {
+    const at = new Date(since);
+    if (deleted && state === "current" && at >= (first ?? at) && at <= (last ?? at)) names.add(name);
+  }
+  return names;
+}
+
 async function* deletedFiles(
   { requests }: Cask,
   terminal: Terminal,
-  bucket: string,
-  prefix: string,
+  { bucket, prefix, wanted }: { bucket: string; prefix: string; wanted: ReadonlySet<string> | undefined },
 ): AsyncGenerator<Item> {
   const onSearched = terminal.searchProgress("deleted objects");
   for (let after: string | null = ""; after !== null; ) {
     const query: URLSearchParams = new URLSearchParams({ deleted: "", prefix, after });
     const path = `${pathTo("bucket", encodeURIComponent(bucket))}?${query}`;
     const page = await requests.json<{ files: Item[]; next: string | null }>(path);
-    yield* page.files;
+    yield* page.files.filter(({ name }) => wanted?.has(name) ?? true);
     after = page.next;
     if (after !== null) onSearched(after);
   }

@@ -46,29 +46,7 @@ export interface RollbackOptions {
 const STAYS_PUBLIC =
   "it was made public since then, and stays so. Make it private with aws s3api put-object-acl --acl private";
 
-const TOO_OLD = "what it was then is too old to be known, or a clock was wrong";
-
 const VERBS = { deleted: "bring back", replaced: "replace", added: "delete", unknown: "too old" };
-
-/** Restores the objects that were deleted in a period. Unlike a rollback, it deletes and replaces nothing. */
-export async function undeleteSince(
-  cask: Cask,
-  terminal: Terminal,
-  place: string,
-  period: { readonly since: string; readonly until?: string },
-): Promise<void> {
-  const { bucket, name: prefix } = placeIn(place);
-  const files = cask.bucket(bucket);
-  const { now } = await files.times(prefix);
-  const timeOf = (text: string) => timeIn(text, now.getTime(), terminal);
-  const until = period.until === undefined ? undefined : timeOf(period.until);
-  const search = { prefix, until, isFile: !place.endsWith("/"), onSearched: terminal.searchProgress("changes") };
-  const { steps, unknown } = await files.planRollback(timeOf(period.since), search);
-  for (const { name } of unknown) leaveOut(terminal, `${bucket}/${name}`, TOO_OLD);
-  const items = steps.filter(({ change }) => change === "deleted");
-  if (items.length === 0) throw new CaskError("NOT_FOUND", `${place} has no objects that were deleted in that time`);
-  await undoAll(cask, terminal, { done: "restored", place, items });
-}
 
 /** Rolls objects back to a point in time. Only the steps that were planned before the confirmation prompt are run. */
 export async function rollBack(cask: Cask, terminal: Terminal, place: string, options: RollbackOptions): Promise<void> {
@@ -88,7 +66,8 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   const search = { prefix, until, isFile, onMadePublic, onSearched: terminal.searchProgress("changes") };
   const { steps: items, unknown, spared, summary: plan } = await files.planRollback(at, search);
   for (const { name } of spared) leaveOut(terminal, `${bucket}/${name}`, "it has changed meanwhile");
-  for (const { name } of unknown) leaveOut(terminal, `${bucket}/${name}`, TOO_OLD);
+  for (const { name } of unknown)
+    leaveOut(terminal, `${bucket}/${name}`, "what it was then is too old to be known, or a clock was wrong");
   for (const name of madePublic) leaveOut(terminal, `the ACL of ${bucket}/${name}`, STAYS_PUBLIC);
   if (items.length === 0 && unknown.length + spared.length + madePublic.size > 0) return;
   if (items.length === 0)
@@ -101,25 +80,21 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
   else if (!(await terminal.confirm(`${plan}?`))) throw new CaskError("BAD_REQUEST", "nothing was changed");
   terminal.note(`to repeat it and keep newer changes, use --to ${localTime(at)} --until ${localTime(until ?? now)}`);
   terminal.note(`to undo it, roll back to ${localTime((await files.times(prefix)).now)}`);
-  await undoAll(cask, terminal, { done: "rolled back", place, items });
-}
-
-type Steps = Awaited<ReturnType<ReturnType<Cask["bucket"]>["planRollback"]>>["steps"];
-
-async function undoAll(cask: Cask, terminal: Terminal, work: { done: string; place: string; items: Steps }) {
-  const { bucket } = placeIn(work.place);
-  const files = cask.bucket(bucket);
-  await runWithProgress(terminal, { ...work, atOnceCount: ROLLBACK_CONCURRENCY }, async (item) => {
-    const outcome = await files.undo(item).catch((error: unknown) => {
-      if (hasCode(error, "FORBIDDEN")) return error; // a Deny may cover only some of the objects
-      throw error;
-    });
-    if (typeof outcome !== "string") return leaveOut(terminal, `${bucket}/${item.name}`, outcome.message);
-    if (outcome === "undone") return item;
-    return leaveOut(
-      terminal,
-      `${bucket}/${item.name}`,
-      outcome === "tooOld" ? "its data is no longer kept" : "it has changed meanwhile",
-    );
-  });
+  await runWithProgress(
+    terminal,
+    { done: "rolled back", place, items, atOnceCount: ROLLBACK_CONCURRENCY },
+    async (item) => {
+      const outcome = await files.undo(item).catch((error: unknown) => {
+        if (hasCode(error, "FORBIDDEN")) return error; // a Deny may cover only some of the objects
+        throw error;
+      });
+      if (typeof outcome !== "string") return leaveOut(terminal, `${bucket}/${item.name}`, outcome.message);
+      if (outcome === "undone") return item;
+      return leaveOut(
+        terminal,
+        `${bucket}/${item.name}`,
+        outcome === "tooOld" ? "its data is no longer kept" : "it has changed meanwhile",
+      );
+    },
+  );
 }

@@ -12,7 +12,7 @@ import { completion } from "./completion.ts";
 import { addEventCommands, type CommandContext } from "./events.ts";
 import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./folders.ts";
 import { groupCommands } from "./help.ts";
-import { listVersions, resolvePointInTime, rollBack, undeleteSince } from "./history.ts";
+import { listVersions, resolvePointInTime, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
 import { retire } from "./retire.ts";
@@ -133,11 +133,12 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
     .command("undelete <object>")
     .description("restore a deleted object, or all in <bucket>/<prefix>/")
     .option("--since <time>", "only those deleted after this time, such as '2 hours ago'")
-    .option("--until <time>", "with --since: only those deleted before this time")
+    .option("--until <time>", "only those deleted before this time")
     .action((file, options) => {
-      if (options.since !== undefined) return undeleteSince(client(), terminal(), file, options);
-      if (options.until !== undefined) throw new CaskError("BAD_REQUEST", "--until needs --since");
-      return (file.endsWith("/") ? undeleteFolder : undelete)(client(), terminal(), file);
+      if (file.endsWith("/")) return undeleteFolder(client(), terminal(), file, options);
+      if (options.since ?? options.until)
+        throw new CaskError("BAD_REQUEST", "--since and --until are for a folder, which ends with a slash");
+      return undelete(client(), terminal(), file);
     });
   cask
     .command("mb <buckets...>")

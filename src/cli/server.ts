@@ -1,6 +1,6 @@
 import { environment } from "../config/config.ts";
 import { readCommandLine, USAGE } from "../config/minio/command-line.ts";
-import { withSettingsInFile } from "../config/minio/translation.ts";
+import { withSettingsInFile } from "../config/minio/variables.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { createLogger, LogRing } from "../core/log.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";

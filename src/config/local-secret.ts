@@ -1,6 +1,7 @@
 /**
  * The nodes of `cask start` and of the files in `env/` share a random cluster secret, in a file beside their first
- * folder. Their settings have a placeholder, which everybody knows, and which these nodes therefore never use as a secret.
+ * folder. Their settings have a placeholder, which everybody knows, and which these nodes therefore never use as a
+ * secret.
  */
 import { hash } from "node:crypto";
 import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";

@@ -1,7 +1,7 @@
 import { CaskError, messageOf } from "../core/errors.ts";
 import { Keyring } from "../encryption/keyring.ts";
 import { isEncryptedSecretFile, openSecretFile } from "../encryption/secret-file.ts";
-import { MinioVariables } from "./minio/variables.ts";
+import { MinioVariables, withSettingsInFile } from "./minio/variables.ts";
 import { SETTINGS } from "./settings.ts";
 import { readTextFile } from "./text-file.ts";
 import type { Setting } from "./validators.ts";
@@ -59,7 +59,8 @@ export function readSettingFiles(given: Variables): ReadEnvironment {
 }
 
 /** Returns the master keys as `cask server` reads them, from cask's variables or MinIO's. Throws BAD_CONFIG. */
-export function masterKeysIn(env: Variables): readonly string[] {
+export function masterKeysIn(given: Variables): readonly string[] {
+  const env = withSettingsInFile(given);
   const name = "CASK_ENCRYPTION_KEYS";
   const file = env[`${name}_FILE`]?.trim();
   try {
@@ -73,7 +74,8 @@ export function masterKeysIn(env: Variables): readonly string[] {
 }
 
 /** Returns CASK_BACKUP_PASSWORD, without reading the files of other settings. Throws BAD_CONFIG. */
-export function backupPasswordIn({ CASK_BACKUP_PASSWORD, CASK_BACKUP_PASSWORD_FILE }: Variables): string | undefined {
+export function backupPasswordIn(given: Variables): string | undefined {
+  const { CASK_BACKUP_PASSWORD, CASK_BACKUP_PASSWORD_FILE } = withSettingsInFile(given);
   const { env, problems } = readSettingFiles({ CASK_BACKUP_PASSWORD, CASK_BACKUP_PASSWORD_FILE });
   for (const problem of problems.values()) throw new CaskError("BAD_CONFIG", problem);
   return env["CASK_BACKUP_PASSWORD"]?.trim();

@@ -1,7 +1,8 @@
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Environment } from "../config/config.ts";
-import { readLine, withSettingsInFile } from "../config/minio/translation.ts";
+import { readLine } from "../config/minio/translation.ts";
+import { withSettingsInFile } from "../config/minio/variables.ts";
 import { assertSafeFolders } from "../config/node-folders.ts";
 import { type ResolvedSettings, resolveSettings } from "../config/resolve.ts";
 import { SystemClock } from "../core/async/clock.ts";

@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { Readable } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Terminal } from "../../src/cli/terminal.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { printedBy } from "../support/processes/printed.ts";
@@ -89,14 +90,26 @@ test("deletes a folder only after a yes, and restores it", async () => {
 test("advises a command that undoes only this deletion", async () => {
   for (const name of ["site/page", "site/withdrawn"]) await store(`web/${name}`, "x");
   await cask("rm web/site/withdrawn");
+  await sleep(5); // the times have milliseconds
   const advice = (await cask("rm -r --yes web/site")).at(-1) as string;
   await store("web/site/later", "x");
   const command = advice.replace(/^cask | restores them$/g, "");
   // Without its end, the period also has the upload, like one that an application makes during the deletion.
   await cask(command.replace(/ --until .*/, ""));
   expect(await namesIn("web")).toEqual(["site/later", "site/page"]);
+  await sleep(5);
   await cask("rm web/site/page");
-  await expect(cask(command)).rejects.toThrow("no objects that were deleted in that time");
+  await expect(cask(command)).rejects.toThrow("no deleted objects that can be restored from that time");
+});
+
+test("restores the last content of what was deleted since a time, also if it was stored after that", async () => {
+  await store("late/d/edited", "old");
+  const since = new Date().toISOString();
+  for (const name of ["edited", "fresh"]) await store(`late/d/${name}`, "new");
+  await cask("rm -r --yes late/d");
+  await cask(`undelete late/d/ --since ${since}`);
+  for (const name of ["edited", "fresh"])
+    expect(await (await fetch(`${node.url}/files/late/d/${name}`)).text()).toBe("new");
 });
 
 test.each([

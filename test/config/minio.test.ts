@@ -2,8 +2,9 @@ import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { rootCertificates } from "node:tls";
 import { type Environment, loadConfig } from "../../src/config/config.ts";
-import { serverSettings, withSettingsInFile } from "../../src/config/minio/translation.ts";
-import { MinioVariables } from "../../src/config/minio/variables.ts";
+import { serverSettings } from "../../src/config/minio/translation.ts";
+import { MinioVariables, withSettingsInFile } from "../../src/config/minio/variables.ts";
+import { backupPasswordIn } from "../../src/config/setting-files.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const ROOT = { MINIO_ROOT_USER: "ops@example.com", MINIO_ROOT_PASSWORD: "p:a, s#s word" };
@@ -118,7 +119,12 @@ describe("MINIO_CONFIG_ENV_FILE", () => {
     const env = withFile("CASK_BACKUP_PASSWORD=a-password");
     const passwordWith = (more = {}) => load(withSettingsInFile({ ...env, ...more })).CASK_BACKUP_PASSWORD;
     expect(passwordWith()).toBe("a-password");
+    expect(backupPasswordIn(env)).toBe("a-password");
     expect(passwordWith({ CASK_BACKUP_PASSWORD: "another" })).toBe("another");
+  });
+
+  test("may not have a mistyped line for a setting of cask", () => {
+    expect(() => withSettingsInFile(withFile("CASK_ENCRYPT_ALL: true"))).toThrow("cannot start");
   });
 
   test("names the lines that have no effect or may be meant otherwise", () => {

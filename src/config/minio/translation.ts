@@ -164,11 +164,6 @@ function openId(minio: MinioVariables, name: string): string | undefined {
   return minio.isOff("MINIO_IDENTITY_OPENID_ENABLE") ? undefined : minio.get(`MINIO_IDENTITY_OPENID_${name}`);
 }
 
-/** Adds the settings of cask in MINIO_CONFIG_ENV_FILE, which may ask for protection. Throws BAD_CONFIG. */
-export function withSettingsInFile(env: Environment): Environment {
-  return { ...env, ...new MinioVariables(env).settings };
-}
-
 /** `args`: the arguments after `server`. Throws BAD_CONFIG. */
 export function readLine(args: readonly string[], env: Environment) {
   const { values: flags, positionals } = readCommandLine(args);

@@ -53,7 +53,7 @@ export class MinioVariables {
     const inFile = parse(text);
     const inDotenv = parseEnv(text.trim());
     const names = Object.keys(inFile);
-    this.ambiguous = names.filter((name) => name.startsWith("MINIO_") && inFile[name] !== inDotenv[name]);
+    this.ambiguous = names.filter((name) => /^(MINIO|CASK)_/.test(name) && inFile[name] !== inDotenv[name]);
     const withComments = parseWholeCredentials(text);
     this.hasCommentedCredential = names.some((name) => inFile[name] !== withComments[name]);
     this.foreign = names.filter((name) => !/^(MINIO|CASK)_/.test(name));
@@ -122,13 +122,18 @@ export class MinioVariables {
   }
 }
 
+/** Adds the settings of cask in MINIO_CONFIG_ENV_FILE, which may ask for protection. Throws BAD_CONFIG. */
+export function withSettingsInFile(env: Environment): Environment {
+  return { ...env, ...new MinioVariables(env).settings };
+}
+
 /** The variables whose value may be any text. */
-const CREDENTIAL = /_(PASSWORD|USER|ACCESS_KEY|(?<!KMS_)SECRET_KEY)$|_AUTH_TOKEN/;
+const CREDENTIAL = /_(PASSWORD|USER|ACCESS_KEY|(?<!KMS_)SECRET_KEY)$|_AUTH_TOKEN|^CASK_.*_(KEYS?|SECRET(_OLD)?)$/;
 
 const ASSIGNMENT = /^(?:export\s+)?([^=\s]+)\s*=\s*(.*)$/s;
 
 /** A line such as `MINIO_KMS_AUTO_ENCRYPTION: on`, which was meant to set a variable. */
-const MALFORMED_ASSIGNMENT = /^[^#;]*MINIO_/;
+const MALFORMED_ASSIGNMENT = /^[^#;]*(MINIO|CASK)_/;
 
 /** A line for a shell that only names variables. Skipping it loses no value. */
 const SHELL_COMMAND = /^(export|unset)(\s+[A-Z_][A-Z0-9_]*)+\s*(;\s*)?(#.*)?$/;
