@@ -9,6 +9,7 @@ test.each([1, 2, 3])("a file that node %i makes private while it is stored again
   const rewriter = stage.node(2).objects;
   const { objects } = stage.node(setter);
   objects.keyring.renew([keyOf("first")]);
+  objects.keySelector.encryptsOnlyOnRequest = true; // the nodes of the stage store no bytes
   const succeeds = (work: Promise<unknown>) =>
     Promise.allSettled([work]).then(([{ status }]) => status === "fulfilled");
   let racesCount = 0;

@@ -61,8 +61,17 @@ export function openNode(series: string, image?: Uint8Array, peer?: MetadataAnti
   const stored = Object.assign(new StoredKeys(parts), { seals });
   const policies = new StoredPolicies(stored);
   const statements = { statements: buckets.statements.bind(buckets), areKnown: () => true };
+  const browsers = { mayBeRebound: () => false };
   const access = new Access(
-    stub({ keys: configured, stored, policies, cacheSpaces: [], buckets: statements, closedBecause: () => null }),
+    stub({
+      keys: configured,
+      stored,
+      policies,
+      cacheSpaces: [],
+      buckets: statements,
+      browsers,
+      closedBecause: () => null,
+    }),
   );
   const antiEntropy = new MetadataAntiEntropy(parts);
   return { errors, table, metastore, buckets, stored, policies, access, antiEntropy, parts };
