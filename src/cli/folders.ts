@@ -157,9 +157,9 @@ export async function undeleteFolder(cask: Cask, terminal: Terminal, place: stri
 async function namesDeletedIn(cask: Cask, terminal: Terminal, place: string, period: Period): Promise<Set<string>> {
   const { bucket, name: prefix } = placeIn(place);
   const { now } = await cask.bucket(bucket).times(prefix);
-  const [first, last] = [period.since, period.until].map((text) =>
-    text === undefined ? undefined : timeIn(text, now.getTime(), terminal),
-  );
+  const timeOf = (text?: string) => (text === undefined ? undefined : timeIn(text, now.getTime(), terminal));
+  const first = timeOf(period.since);
+  const last = timeOf(period.until);
   const names = new Set<string>();
   for await (const { name, deleted, state, since } of cask.bucket(bucket).versions({ prefix })) {
     const at = new Date(since);

@@ -1,7 +1,7 @@
 /**
  * Tells an unmounted drive from a new one. The bare mount point is an empty folder in both cases, so the evidence must
  * lie outside the drive: /etc/fstab lists the mount point, or a note in the user's home folder says that a node has run
- * below it. A note is about a mount point and not about a data folder, so a deleted data folder simply starts anew.
+ * below it. A note is about a mount point and not about a data folder, so a node whose folder was deleted starts empty.
  */
 
 import { hash } from "node:crypto";

@@ -54,7 +54,7 @@ async function start(CASK_ENCRYPTION_KEYS: string, more = {}) {
   s3 = clientOf("boss");
 }
 
-/** Begins anew, for a test that needs plaintext. */
+/** Starts on an empty folder, for a test that needs plaintext. */
 async function startWithoutKey() {
   root = await folders.make();
   await start("");

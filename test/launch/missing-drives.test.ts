@@ -76,7 +76,7 @@ describe.each(Object.entries(WAYS))("%s", (_way, start) => {
   });
 });
 
-test("a deleted data folder on a mounted drive starts anew", async () => {
+test("a node whose folder on a mounted drive was deleted starts empty", async () => {
   const folder = join(drive, "trial");
   mount();
   await opened([folder]);
