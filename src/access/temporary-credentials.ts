@@ -5,6 +5,7 @@ import type { AccessKey } from "../core/access-key.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
 import { integer, type Parsed, text } from "../core/json.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import type { Random } from "../core/random.ts";
 import { denyAll, readPolicy } from "../iam/policy/document.ts";
 import type { Seals } from "../iam/seal.ts";
@@ -20,7 +21,8 @@ const SOURCE = "the session policy";
 const POLICY_MAX_CHARS = 2_048;
 /** A session token must fit into the headers of a request. */
 const TOKEN_MAX_CHARS = 6_000;
-const OPENED_MAX_COUNT = 1_000;
+/** An opened token with the statements of its policy, for each character of the token. */
+const OPENED_FACTOR = 10;
 
 /** The first line of a decrypted token. The session policy follows. */
 const CLAIMS = v.strictObject({
@@ -133,7 +135,10 @@ export class TemporaryCredentials {
 
   private open(token: string): Opened | null {
     const { seals } = this.options.stored;
-    this.opened ??= new LRUCache({ max: OPENED_MAX_COUNT });
+    this.opened ??= new LRUCache({
+      maxSize: memorySizes().recordCacheBytes,
+      sizeCalculation: (_opened, sealed) => OPENED_FACTOR * sealed.length,
+    });
     const known = this.opened.get(token);
     if (known?.seals === seals) return known;
     if (Buffer.from(token, "base64url").toString("base64url") !== token) return null; // each token has one spelling

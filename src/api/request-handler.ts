@@ -6,8 +6,9 @@ import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
 import type { ServerOptions } from "../http/server/server.ts";
 import { type FastPathSource, FETCH } from "../http/transfer/fast-path.ts";
+import { noteWork, openAccount, type Sender } from "../http/transfer/request-memory.ts";
 import { wantsPage } from "../http/transfer/responses.ts";
-import { PATH } from "../peer/protocol.ts";
+import { HEADER, PATH } from "../peer/protocol.ts";
 import {
   BLOB_PATH,
   BLOB_ROUTES,
@@ -126,6 +127,7 @@ function handle({ contexts, app }: MainPort, req: IncomingMessage, res: ServerRe
   const found = blobRoute ? BLOB_ROUTES.get(blobRoute) : routeAt(pathOf(req));
   const route = found?.name ?? "other";
   measure(context, route, req, res);
+  openAccount(req, res, () => senderOf(contexts, req));
   // A download replaces this. Blobs by hash are left out only because a header that is set early slows their responses.
   if (!blobRoute) res.setHeader("cache-control", "no-store");
   const fail = (error: unknown) =>
@@ -135,8 +137,16 @@ function handle({ contexts, app }: MainPort, req: IncomingMessage, res: ServerRe
   const posted = req.method === "POST" ? POSTS[url] : undefined;
   const answer = OBJECT_APIS[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
   if (found && needOf(found, req) === undefined) answerOtherMethod(found, req, res, fail);
-  else if (answer) answer(contexts, req, res, key as Key).catch(fail);
+  else if (answer) noteWork(req, answer(contexts, req, res, key as Key).catch(fail));
   else app(req, res);
+}
+
+/** A secret in the body does not count, because the body is charged before it is read. */
+function senderOf({ files: { access }, peers }: MainPortContexts, req: IncomingMessage): Sender {
+  const isOfNodeRoute = pathOf(req).startsWith(PATH.local);
+  if (isOfNodeRoute && peers.secrets.accepts(req.headers[HEADER.secret])) return "node";
+  const hasKey = (access.keyFor(req)?.name ?? ANONYMOUS) !== ANONYMOUS;
+  return access.isOpen || hasKey || access.isOperator(req, undefined) ? "client" : "stranger";
 }
 
 /**

@@ -6,7 +6,7 @@ import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import type { Html } from "../http/html.ts";
 import { readBody } from "../http/transfer/read-body.ts";
-import { assertKnown, sendError, sendJson, wantsPage } from "../http/transfer/responses.ts";
+import { assertKnown, sendDocument, sendError, sendJson, wantsPage } from "../http/transfer/responses.ts";
 import { expressPath, pathOf, pathTo, routeAt } from "../protocol/routes.ts";
 import { noteForAudit } from "../serving/audit/audit.ts";
 import { store } from "../serving/blobs.ts";
@@ -230,8 +230,12 @@ type Content = Omit<Page, "name" | "version" | "mayInspect" | "isAdministrator" 
 
 export function sendPage(context: PageContext, res: ServerResponse, content: Content): void {
   setPageHeaders(res);
-  res.setHeader("content-type", "text/html; charset=utf-8");
-  res.end(pageText(context, res.req, content));
+  sendDocument(
+    res,
+    res.statusCode,
+    { "content-type": "text/html; charset=utf-8" },
+    pageText(context, res.req, content),
+  );
 }
 
 function pageText(context: PageContext, req: IncomingMessage, content: Content): string {

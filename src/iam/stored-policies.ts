@@ -2,6 +2,8 @@ import { isDeepStrictEqual } from "node:util";
 import { LRUCache } from "lru-cache";
 import { type AccessKey, administersAll } from "../core/access-key.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
+import { KIB } from "../core/limits.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import { corruptRecord } from "../metadata/collection.ts";
 import { type IamRecords, POLICIES, type SealedPolicy } from "./iam-records.ts";
 import { denyAll, readPolicy } from "./policy/document.ts";
@@ -14,6 +16,9 @@ export const POLICIES_MAX_COUNT = 1_000;
 
 /** The most policies that one access key or OIDC identity can have. */
 export const ATTACHED_MAX_COUNT = 20;
+
+/** The statements of a policy take about so many bytes for each character of its text. */
+const COMPILED_FACTOR = 5;
 
 /** MinIO's built-in policies. A stored policy with the same name takes precedence. */
 export const BUILT_IN: ReadonlyMap<string, string> = new Map(
@@ -40,7 +45,10 @@ export class StoredPolicies {
   private readonly compiled = new LRUCache<
     string,
     { readonly text: string; readonly statements: readonly Statement[] }
-  >({ max: 2 * POLICIES_MAX_COUNT });
+  >({
+    maxSize: memorySizes().recordCacheBytes,
+    sizeCalculation: ({ text }, id) => KIB + id.length + COMPILED_FACTOR * text.length,
+  });
 
   constructor(keys: StoredKeys) {
     this.keys = keys;

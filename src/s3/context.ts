@@ -2,6 +2,7 @@ import type { ServerResponse } from "node:http";
 import type { Caller } from "../access/caller.ts";
 import type { Upload } from "../blobs/put.ts";
 import { isoDate } from "../http/transfer/dates.ts";
+import { sendDocument } from "../http/transfer/responses.ts";
 import type { Action } from "../iam/policy/actions.ts";
 import type { MetadataRow, ObjectVersion } from "../metadata/object-version.ts";
 import type { S3Context } from "../serving/context.ts";
@@ -47,14 +48,12 @@ export interface Operation {
 }
 
 export function sendXml(
-  { response, request }: Pick<S3Exchange, "response" | "request">,
+  { response }: Pick<S3Exchange, "response">,
   root: string,
   elements: XmlElements,
   status = 200,
 ): void {
-  const body = Buffer.from(xmlOf(root, elements));
-  response.writeHead(status, { "content-type": "application/xml", "content-length": body.length });
-  response.end(request.method === "HEAD" ? undefined : body);
+  sendDocument(response, status, { "content-type": "application/xml" }, Buffer.from(xmlOf(root, elements)));
 }
 
 /** Returns the time that S3 calls LastModified. For a delete marker, that is when it was published. */

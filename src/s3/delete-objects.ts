@@ -108,7 +108,7 @@ export function admitDeletions(exchange: S3Exchange): void {
 
 export const deleteObjects: Answer = async (exchange) => {
   await mustExist(exchange);
-  const body = await bodyXml(exchange, "Delete", { item: "Object" });
+  const body = await bodyXml(exchange, "Delete");
   checkElements(body, ["Object", "Quiet"]);
   const deletions = listOf(body["Object"]).map(deletionIn);
   checkCount(deletions, DELETIONS_MAX_COUNT, "objects");

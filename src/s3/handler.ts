@@ -1,4 +1,5 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { noteWork, openAccount } from "../http/transfer/request-memory.ts";
 import { closeAfter, logUnavailable, RETRY_AFTER_SECONDS } from "../http/transfer/responses.ts";
 import { withVersion } from "../iam/policy/actions.ts";
 import { PUBLIC_READS } from "../iam/policy/bucket-policy.ts";
@@ -44,12 +45,16 @@ const LOGGED_MAX_COUNT = 1_000;
 export function s3Handler(context: S3Context): RequestListener {
   const process = context.random.hex(4);
   const logRefusal = refusalLog(context);
+  const senderUntilSigned = () => (context.access.isOpen ? "client" : "stranger");
   let count = 0;
   return (req, res) => {
     if (answerProbe(context, req, res)) return;
     measure(context, "s3", req, res);
     beginResponse(res, process + (count++).toString(16).padStart(8, "0"));
-    answer(context, req, res).catch((error: unknown) => {
+    openAccount(req, res, senderUntilSigned);
+    const answering = answer(context, req, res);
+    noteWork(req, answering);
+    answering.catch((error: unknown) => {
       if (error instanceof S3Error && error.code === "NotImplemented") logRefusal(error.advice);
       sendS3Error(context, req, res, error);
     });

@@ -1,6 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { XMLParser } from "fast-xml-parser";
 import { late } from "../core/late.ts";
+import { KIB } from "../core/limits.ts";
 import { escapeHtml } from "../http/html.ts";
 import { notImplemented, S3Error } from "./errors.ts";
 
@@ -111,23 +112,53 @@ function plain(text: string): string {
 /** Longer documents are parsed in steps, so that they don't block the event loop. */
 const STEP_CHARS = 8_192;
 
-/** Like `parseXml`, for thousands of elements with the name `item`. */
-export async function parseXmlList(given: string, root: string, item: string): Promise<ReturnType<typeof parseXml>> {
+/** The parser needs up to 60 bytes for each character that it gets at once. */
+export const ELEMENT_MAX_CHARS = 256 * KIB;
+
+/** Like `parseXml`, for a document of any length. Each child of its root may have ELEMENT_MAX_CHARS. */
+export async function parseLongXml(given: string, root: string): Promise<ReturnType<typeof parseXml>> {
+  if (given.length <= STEP_CHARS) return parseXml(given, root);
   const text = plain(given);
-  const first = text.indexOf(`<${item}`);
-  if (text.length <= STEP_CHARS || first < 0) return parseXml(text, root);
-  const items: unknown[] = [];
-  let at = first;
-  for (;;) {
-    const end = text.indexOf(`</${item}>`, at + STEP_CHARS);
-    const next = end < 0 ? text.length : end + item.length + 3;
-    const step = text.slice(0, first) + text.slice(at, next) + (end < 0 ? "" : `</${root}>`);
-    const parsed = parseXml(step, root);
-    items.push(...listOf(parsed[item]));
-    if (end < 0) return turn({ ...parsed, [item]: items });
-    at = next;
+  const cuts = cutsOf(text);
+  const occurrences = new Map<string, unknown[]>();
+  const add = (piece: string, rootOfPiece: string) => {
+    for (const [name, value] of Object.entries(parsePiece(piece, rootOfPiece))) {
+      const known = occurrences.get(name) ?? [];
+      for (const each of Array.isArray(value) ? value : [value]) known.push(each);
+      occurrences.set(name, known);
+    }
+  };
+  for (let i = 1; i < cuts.length; i++) {
+    add(`<step>${text.slice(cuts[i - 1], cuts[i])}</step>`, "step");
     await turn();
   }
+  // What remains is the root element with its last children. This also checks the beginning and the end.
+  add(text.slice(0, cuts[0] ?? 0) + text.slice(cuts.at(-1) ?? 0), root);
+  return Object.fromEntries([...occurrences].map(([name, values]) => [name, values.length === 1 ? values[0] : values]));
+}
+
+function parsePiece(piece: string, root: string): ReturnType<typeof parseXml> {
+  if (piece.length <= STEP_CHARS + ELEMENT_MAX_CHARS) return parseXml(piece, root);
+  throw new S3Error(400, "MalformedXML", `an element may have at most ${ELEMENT_MAX_CHARS} characters`);
+}
+
+/**
+ * Returns where the content of the root element begins, followed by the ends of those of its children that complete a
+ * step. `text` must be plain. If it is malformed, so is one of the pieces.
+ */
+function cutsOf(text: string): number[] {
+  const cuts: number[] = [];
+  let depth = 0;
+  for (const { 0: tag, index } of text.matchAll(/<[^<>]*>/g)) {
+    if (tag.startsWith("<?")) continue;
+    if (tag.startsWith("</")) depth--;
+    else if (!tag.endsWith("/>")) depth++;
+    if (depth <= 0) break;
+    const end = index + tag.length;
+    const last = cuts.at(-1);
+    if (depth === 1 && (last === undefined || end - last >= STEP_CHARS)) cuts.push(end);
+  }
+  return cuts;
 }
 
 /** Returns the occurrences of an element that may be missing or repeated. */

@@ -1,4 +1,5 @@
 import { CaskError } from "../core/errors.ts";
+import { sendDocument } from "../http/transfer/responses.ts";
 import type { BaseContext, MetricsHandler } from "./context.ts";
 
 const INSPECT = { action: "cask:Inspect", bucket: null } as const;
@@ -23,8 +24,8 @@ export function metricsHandler(
     const text = isForMachine ? await machineAddress.metrics() : (await metrics.page()).text;
     if (text === null) throw new CaskError("DONT_KNOW", "the metrics of this machine's drives did not arrive in time");
     const further = (await extension?.furtherMetrics()) ?? "";
-    res.setHeader("content-type", metrics.contentType);
     const isForStranger = publicMetrics === "main" && isAdmitted && !access.may(access.callerOf(req), INSPECT);
-    res.end(further + (isForStranger ? text.replaceAll(SERIES_BY_MEMBER, "") : text));
+    const shown = isForStranger ? text.replaceAll(SERIES_BY_MEMBER, "") : text;
+    sendDocument(res, 200, { "content-type": metrics.contentType }, further + shown);
   };
 }

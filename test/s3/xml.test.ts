@@ -1,4 +1,4 @@
-import { listOf, parseXml, parseXmlList, xmlOf } from "../../src/s3/xml.ts";
+import { listOf, parseXml, parseLongXml, xmlOf } from "../../src/s3/xml.ts";
 import { outcomeOf } from "../support/fakes/stub.ts";
 
 const keyOf = (i: number) => `key ${i} &lt;&#34;é${"x".repeat(i % 50)}`;
@@ -6,7 +6,7 @@ const objects = Array.from({ length: 3_000 }, (_, i) => `<Object><Key>${keyOf(i)
 
 it("reads a long list as a short one", async () => {
   const text = `<?xml version="1.0"?>\n<Delete xmlns="x"><Quiet>true</Quiet>${objects.join("\n")}<Last>1</Last></Delete>`;
-  const parsed = await parseXmlList(text, "Delete", "Object");
+  const parsed = await parseLongXml(text, "Delete");
   expect(parsed["Object"]).toHaveLength(objects.length);
   expect(parsed).toMatchObject({ Quiet: "true", Last: "1", Object: parseXml(text, "Delete")["Object"] });
 });
@@ -16,7 +16,7 @@ it.each([
   ["is broken in the middle", `<Delete>${objects.join("").replace("</Key></Object>", "</Object></Key>")}</Delete>`],
   ["has another root", `<Other>${objects.join("")}</Other>`],
 ])("rejects a long list that %s", async (_what, text) => {
-  await expect(parseXmlList(text, "Delete", "Object")).rejects.toMatchObject({ code: "MalformedXML" });
+  await expect(parseLongXml(text, "Delete")).rejects.toMatchObject({ code: "MalformedXML" });
 });
 
 it("refuses text where elements belong, and tags that do not match", () => {
@@ -38,7 +38,7 @@ it("lets other requests take a turn after each 8 KiB of a list", async () => {
   const item = `${"<Part><A>".padEnd(8_192 - 4, "x")}</A></Part>`;
   let turns = 0;
   let isDone = false;
-  const parsed = parseXmlList(`<List>${item.repeat(10)}</List>`, "List", "Part").finally(() => {
+  const parsed = parseLongXml(`<List>${item.repeat(10)}</List>`, "List").finally(() => {
     isDone = true;
   });
   for (; !isDone; turns++) await new Promise(setImmediate);
@@ -50,7 +50,7 @@ it("reads CDATA as text, and skips comments, instructions and prefixes", async (
   const key = "<Key>a<![CDATA[</Key></Object>&amp;<!--]]>&amp;lt;<!-- <Key>b</Key> <![CDATA[ --></Key>";
   const list = `<?xml version="1.0"?><!-- <Object> --><Delete><?hint?>${`<Object>${key}</Object>`.repeat(500)}</Delete>`;
   const objects = Array(500).fill({ Key: "a</Key></Object>&amp;<!--&lt;" });
-  expect(await parseXmlList(list, "Delete", "Object")).toEqual({ Object: objects });
+  expect(await parseLongXml(list, "Delete")).toEqual({ Object: objects });
   expect(parseXml('<s:A xmlns:s="x"><s:B>1</s:B></s:A>', "A")).toEqual({ B: "1" });
 });
 

@@ -1,6 +1,7 @@
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { CaskError } from "../../core/errors.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
+import { holdPage } from "../../http/transfer/request-memory.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import { isDeleteMarker, lockOf, type ObjectVersion, type Version } from "../../metadata/object-version.ts";
@@ -64,6 +65,7 @@ export async function listHistory(
     prefix,
     delimiter,
   });
+  await holdPage(req, limit);
   // A short page could end at a key inside a common prefix, and a policy may allow only listings that hide such keys.
   const budget = query.has("versions") || delimiter !== "" ? undefined : new ScanBudget(context.clock);
   const asked = { prefix, delimiter, from, limit, budget, signal: listingSignal(res, context.clock) };

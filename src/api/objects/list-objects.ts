@@ -16,6 +16,7 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
+import { holdPage } from "../../http/transfer/request-memory.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
@@ -124,6 +125,7 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
     prefix,
     delimiter: isDeleted ? "" : delimiter,
   });
+  await holdPage(req, part.limit);
   const all = (asked: ListQuery) => context.objects.lookup[isDeleted ? "listDeleted" : "list"](bucket, asked);
   const signal = listingSignal(res, context.clock);
   const list: ListPage = (some) =>

@@ -2,7 +2,7 @@ import { checkUploader, completeAs, onlyAdds } from "../../access/add-only.ts";
 import { CaskError } from "../../core/errors.ts";
 import { decodeDocument } from "../../core/text.ts";
 import { expectedBy } from "../../http/transfer/preconditions.ts";
-import { readBytes } from "../../http/transfer/read-body.ts";
+import { readDocument } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
@@ -29,7 +29,7 @@ export async function answerUpload(
   const given = Object.keys(req.headers).filter((name) => CONDITIONS.includes(name) || name.startsWith("x-cask-meta-"));
   assertKnown("header", given, req.method === "POST" ? CONDITIONS : []);
   if (req.method === "POST") {
-    const parts = partsIn(await readBytes(req, LIST_MAX_BYTES, context));
+    const parts = partsIn(await readDocument(req, LIST_MAX_BYTES, context));
     const version = await multipart.inTurn(upload.id, () => complete(exchange, upload, parts));
     res.setHeader("etag", `"${etagOf(version)}"`);
     return sendJson(res, 200, { bucket: version.bucket, name: version.name, size: version.sizeBytes, sha1: "" });

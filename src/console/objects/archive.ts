@@ -3,8 +3,11 @@ import { withConditions } from "../../access/caller.ts";
 import { Semaphore } from "../../core/async/semaphore.ts";
 import { CaskError, ignoring } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
+import { noMemory } from "../../core/memory/allowance.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
-import { readBytes } from "../../http/transfer/read-body.ts";
+import { readDocument } from "../../http/transfer/read-body.ts";
+import { releaseMemory } from "../../http/transfer/request-memory.ts";
 import { assertKnown, drainedOrClosed } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
@@ -21,6 +24,10 @@ const SELECTION_MAX_BYTES = 2 * 2 ** 20;
 
 /** Limits concurrent downloads, because each archive keeps all its object keys in memory until it ends. */
 const ARCHIVES = new Semaphore("downloads of archives", 8, 0);
+
+/** An object takes about 1 KiB until then, so an archive with more than these is large. */
+const SMALL_MAX_COUNT = 4_000;
+let largeCount = 0;
 
 /** The selected objects and folders. Their names are relative to `prefix`, here and in the archive. */
 interface Selection {
@@ -40,8 +47,15 @@ export async function answerArchive(exchange: ObjectExchange, bucket: string, qu
   const signal = closeSignal(res);
   const chosen = req.method === "POST" ? await selectionIn(exchange) : { files: [], folders: [""] };
   const selection = { bucket, prefix, ...chosen };
-  await ARCHIVES.run(async () => {
-    const names = await namesIn(exchange, selection, signal);
+  let isLarge = false;
+  const onLarge = () => {
+    if (largeCount >= memorySizes().archiveCount) throw noMemory();
+    largeCount++;
+    isLarge = true;
+  };
+  const download = async () => {
+    releaseMemory(req); // a download may take hours, and has the limits above instead
+    const names = await namesIn(exchange, selection, signal, onLarge);
     const { makeZip } = await import("client-zip");
     const title = encodeURIComponent(prefix.split("/").at(-2) || bucket).replaceAll("'", "%27");
     res.writeHead(200, {
@@ -52,7 +66,12 @@ export async function answerArchive(exchange: ObjectExchange, bucket: string, qu
     if (req.method === "HEAD") return void res.end();
     const entries = entriesOf(exchange, selection, names, signal);
     await send(exchange, makeZip(entries)).finally(() => entries.return());
-  });
+  };
+  try {
+    await ARCHIVES.run(download);
+  } finally {
+    if (isLarge) largeCount--;
+  }
 }
 
 /**
@@ -60,7 +79,7 @@ export async function answerArchive(exchange: ObjectExchange, bucket: string, qu
  * memory.
  */
 async function selectionIn({ context, req }: ObjectExchange): Promise<Pick<Selection, "files" | "folders">> {
-  const form = new URLSearchParams((await readBytes(req, SELECTION_MAX_BYTES, context)).toString("utf8"));
+  const form = new URLSearchParams((await readDocument(req, SELECTION_MAX_BYTES, context)).toString("utf8"));
   assertKnown("field", form.keys(), ["selection"]);
   const { files = [], folders = [], ...others } = parseJsonObject(form.get("selection") ?? "");
   assertKnown("field", Object.keys(others), []);
@@ -78,6 +97,7 @@ async function namesIn(
   { context: { objects, access }, req }: ObjectExchange,
   { bucket, prefix, ...chosen }: Selection,
   signal: AbortSignal,
+  onLarge: () => void,
 ): Promise<Map<string, string>> {
   const names = new Map<string, string>();
   const caller = access.callerOf(req);
@@ -90,6 +110,7 @@ async function namesIn(
         `${bucket}/${name} is encrypted with a customer-provided key (SSE-C): select other objects`,
       );
     }
+    if (count === SMALL_MAX_COUNT) onLarge();
     if (++count <= OBJECTS_MAX_COUNT) return;
     const limit = formatNumber(OBJECTS_MAX_COUNT);
     throw new CaskError("TOO_LARGE", `an archive has at most ${limit} objects: select fewer, or use an S3 client`);

@@ -11,6 +11,7 @@ import { ANY_PREFIX, grantsOf } from "../../core/grants.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import type { Html } from "../../http/html.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
+import { holdPage } from "../../http/transfer/request-memory.ts";
 import { ScanBudget } from "../../metadata/store/scan-budget.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { mayListPast } from "../../serving/authorize.ts";
@@ -25,6 +26,9 @@ import { type ListPage, pageByName, SCANNED_MAX_COUNT, sortedPage, stepsOf } fro
 
 /** The most objects that a search shows from each bucket. */
 const FOUND_MAX_COUNT = 100;
+
+/** About so many rows are in memory during a search: one step of its scan, and what it has found. */
+const SEARCH_HELD_COUNT = 1_000;
 
 /** Shows the bucket list or search results. `names` are the buckets that the viewer may read. */
 export async function showBuckets(
@@ -153,6 +157,7 @@ async function search(
   const prefix = asked.isAnywhere ? (asked.within?.folder ?? "") : asked.text;
   const plain = (text: string) => text.normalize().toLowerCase();
   const wanted = asked.isAnywhere ? plain(asked.text) : "";
+  await holdPage(req, SEARCH_HELD_COUNT);
   const found: ObjectTable[] = [];
   let left = SCANNED_MAX_COUNT;
   let isComplete = true;

@@ -1,6 +1,7 @@
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatNumber } from "../../core/format.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
+import { holdPage } from "../../http/transfer/request-memory.ts";
 import { resumeAfter } from "../../metadata/object-key.ts";
 import type { Listing } from "../../metadata/store/lists.ts";
 import { ScanBudget } from "../../metadata/store/scan-budget.ts";
@@ -32,6 +33,7 @@ export async function showPast({ context, req, res }: ObjectExchange, bucket: st
   const isPresent = !query.get(AS_OF);
   const atMs = isPresent ? nowMs : timeIn(query);
   if (atMs > nowMs + 60_000) throw new CaskError("BAD_REQUEST", "that time is in the future: enter an earlier one");
+  await holdPage(req, PAGE_COUNT);
   const all = (some: ListQuery) => objects.history.listAt(bucket, some, atMs);
   const part = {
     prefix: folder,

@@ -44,7 +44,7 @@ const INDEX_ENTRY_BYTES = 64;
 const INDEX_STEP_BYTES = 16 * MIB;
 
 /** An upload that waits for memory holds its request and the first chunk of its body. */
-const WAITING_UPLOAD_BYTES = 96 * KIB;
+export const WAITING_UPLOAD_BYTES = 96 * KIB;
 
 export type MemorySizes = Readonly<ReturnType<typeof sizesFor>>;
 
@@ -64,6 +64,8 @@ export function sizesFor(budgetBytes: number, indexBytes = 0) {
     /** The default of CASK_CACHE_BYTES. */
     blobCacheBytes: between(0, 64 * MIB),
     fingerprintCacheBytes: between(512 * KIB, 4 * MIB),
+    /** Each cache of decoded records, such as the settings of buckets or compiled policies. */
+    recordCacheBytes: between(8 * MIB, 64 * MIB),
     /** Replicas whose last verification the node remembers. */
     verifiedTimesCount: between(1_000, 20_000),
     /** For each connection to the metadata database. */
@@ -82,13 +84,13 @@ export function sizesFor(budgetBytes: number, indexBytes = 0) {
     largeReadBytes: between(6 * MIB, 32 * MIB),
     /** Blocks that arrive in small chunks: those from S3, and from a disk with many readers. */
     collectedBlockBytes: between(2 * MIB, 16 * MIB),
-    /** All request bodies that are read as a whole. Above it, the slowest requests are canceled. */
-    receivedBytes: between(20 * MIB, 128 * MIB),
+    /** Each allowance for what requests hold besides large transfers. The upper limit keeps them within V8's heap. */
+    requestBytes: Math.min(8 * MIB + Math.floor(spareBytes / 16), 256 * MIB),
     /** Each large upload to the S3 backend holds one or two parts. */
     s3UploadCount: between(1, 6),
     /** Each large transfer of a backup can buffer three multipart parts. */
     backupTransferCount: between(1, 8),
-    /** The snowball archives that are held at a time. */
+    /** The snowball archives that are held at a time, and likewise the large ZIP archives that are sent. */
     archiveCount: between(1, 4),
 
     /** The main thread can't keep more than four busy. With none, it hashes everything itself. */

@@ -2,16 +2,18 @@ import type { EventEmitter } from "node:events";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
+import { setImmediate as turn } from "node:timers/promises";
 import type { BusboyConfig, BusboyHeaders, BusboyInstance } from "@fastify/busboy";
 import type { Upload } from "../../blobs/put.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { late } from "../../core/late.ts";
-import { CACHED_UPLOAD_MAX_BYTES, UPLOAD_BUFFER_BYTES } from "../../core/limits.ts";
+import { CACHED_UPLOAD_MAX_BYTES, KIB, MIB, UPLOAD_BUFFER_BYTES } from "../../core/limits.ts";
 import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import type { UploadBody } from "../../replica/staged-upload.ts";
 import { inBuffers, inOneBuffer } from "../../replica/upload-buffers.ts";
 import { contentLength, type ReadOptions, readBytes, readChunks, receivedChunks } from "./read-body.ts";
+import { holdMemory } from "./request-memory.ts";
 import { fileOfSimpleForm } from "./simple-form.ts";
 
 const busboy = late<typeof import("@fastify/busboy")>("@fastify/busboy");
@@ -22,7 +24,13 @@ const MULTIPART_PARTS_MAX_COUNT = 100;
 /** An allowance for a form's boundaries and part headers, which are usually shorter. */
 const FORM_HEAD_MAX_BYTES = 4_096;
 
-const FIELDS_MAX_BYTES = 2 ** 20;
+const FIELDS_MAX_BYTES = MIB;
+
+/** A policy, a session token and an object's headers fit into this. Longer fields wait for memory of their own. */
+const USUAL_FIELDS_BYTES = 16 * KIB;
+
+/** Text outside of Latin-1 takes two bytes for each character. */
+const LONG_FIELDS_BYTES = 2 * FIELDS_MAX_BYTES;
 
 export type UploadOfUnknownKey = UploadBody & Pick<Upload, "sizeBytes" | "complete">;
 
@@ -64,18 +72,32 @@ export async function readForm(req: IncomingMessage, options: ReadOptions): Prom
     const before = name.startsWith("x-amz-meta-") ? fields.get(name) : undefined; // Repeated metadata fields are joined, as repeated headers are.
     fields.set(name, before === undefined ? value : `${before},${value}`);
   };
-  // The signature is among the fields, so anybody can send this much. The parser reports a long field only at its end.
-  let allowedBytes = FIELDS_MAX_BYTES;
+  const reading = new AbortController();
+  const cancel = (error: CaskError) => reading.abort(error);
+  const releaseUsual = await holdMemory(req, "upload", USUAL_FIELDS_BYTES, cancel);
+  let hasFile = false;
+  // The signature is among the fields, so anybody can send them. The parser reports a long field only at its end, so
+  // the bytes are counted before it gets them.
   async function* limited() {
-    for await (const chunk of receivedChunks(req, options)) {
-      if (allowedBytes < 0)
-        throw new CaskError("BAD_REQUEST", `the fields before the file have more than ${FIELDS_MAX_BYTES} bytes`);
-      allowedBytes -= chunk.length;
+    let sizeBytes = 0;
+    for await (const chunk of receivedChunks(req, options, reading.signal)) {
+      const wasUsual = sizeBytes <= USUAL_FIELDS_BYTES;
+      sizeBytes += chunk.length;
       yield chunk;
+      if (hasFile || sizeBytes <= USUAL_FIELDS_BYTES) continue;
+      await turn(); // the parser may be about to report a file that began in this chunk
+      if (hasFile) continue;
+      if (sizeBytes > FIELDS_MAX_BYTES) {
+        throw new CaskError("BAD_REQUEST", `the fields before the file have more than ${FIELDS_MAX_BYTES} bytes`);
+      }
+      if (!wasUsual) continue;
+      releaseUsual?.();
+      await holdMemory(req, "body", LONG_FIELDS_BYTES, cancel);
     }
   }
   const { chunks, complete, ...file } = await streamedFile(req.headers, limited(), note);
-  allowedBytes = Number.POSITIVE_INFINITY;
+  hasFile = true;
+  releaseUsual?.(); // the charge for the file's transfer covers them
   const upload = { sizeBytes: undefined, expected: undefined, chunks: inBuffers(chunks), complete };
   return { fields, upload, ...file };
 }

@@ -3,12 +3,17 @@ import { finished } from "node:stream";
 import type { Clock } from "../../core/async/clock.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
-import { memorySizes } from "../../core/memory/budget.ts";
 import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
-import { MemoryLimit } from "../../core/memory/memory-limit.ts";
 import { decodeDocument } from "../../core/text.ts";
 import { expectedMd5, md5Mismatch, md5Of } from "./content-md5.ts";
+import { holdMemory } from "./request-memory.ts";
+
+/**
+ * A parsed document and the work on it take up to this multiple of its size. The completion of a multipart upload needs
+ * the most, because it reads a row for each short line of its list.
+ */
+const PARSED_FACTOR = 16;
 
 export interface ReadTiming {
   /** A client that sends nothing for this time is disconnected. */
@@ -25,10 +30,10 @@ export function stalled(): CaskError {
   return new CaskError("STALLED", "no data arrived for too long, so the request was canceled and nothing was stored");
 }
 
-/** Reads a small text body. Rejects as `readBytes` and `decodeDocument` do, and if Content-MD5 differs. */
+/** Reads a small text body. Rejects as `readDocument` and `decodeDocument` do, and if Content-MD5 differs. */
 export async function readBody(req: IncomingMessage, options: ReadOptions): Promise<string> {
   const md5 = expectedMd5(req.headers);
-  const bytes = await readBytes(req, SMALL_BODY_MAX_BYTES, options);
+  const bytes = await readDocument(req, SMALL_BODY_MAX_BYTES, options);
   if (md5 !== undefined && md5Of(bytes) !== md5) throw md5Mismatch();
   return decodeDocument(bytes);
 }
@@ -39,12 +44,41 @@ export function contentLength(req: IncomingMessage): number | undefined {
   return header === undefined ? undefined : Number(header);
 }
 
-/** Reads the whole body. Rejects with TOO_LARGE, STALLED, or BAD_REQUEST. */
-export async function readBytes(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer> {
-  return joined(await readChunks(req, maxBytes, options));
+/**
+ * Reads the whole body of a small upload, or of a request from another node. Rejects with TOO_LARGE, STALLED,
+ * BAD_REQUEST or OVERLOADED.
+ */
+export function readBytes(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer> {
+  return readCharged("upload", req, maxBytes, options);
 }
 
-/** Like `readBytes`, but fills and seals a buffer of at least `maxBytes`. Frees the memory of the chunks. */
+/** Like `readBytes`, for a body that the caller parses. It also waits for the memory that this takes. */
+export async function readDocument(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer> {
+  const bytes = await readCharged("body", req, maxBytes, options);
+  await holdMemory(req, "document", PARSED_FACTOR * bytes.length);
+  return bytes;
+}
+
+async function readCharged(
+  use: "upload" | "body",
+  req: IncomingMessage,
+  maxBytes: number,
+  options: ReadOptions,
+): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let receiving: Receiving | undefined;
+  const expectedBytes = Math.min(contentLength(req) ?? maxBytes, maxBytes);
+  const holding = holdMemory(req, use, expectedBytes, (error) => receiving?.cancel(error));
+  if (holding) await holding;
+  receiving = receive(req, maxBytes, options, (chunk) => void chunks.push(chunk));
+  await receiving.done;
+  return joined(chunks);
+}
+
+/**
+ * Like `readBytes`, but fills and seals a buffer of at least `maxBytes`. Frees the memory of the chunks. The request is
+ * not charged, because the buffer comes from a pool of limited size.
+ */
 export async function readInto(
   writer: BufferWriter,
   req: IncomingMessage,
@@ -54,19 +88,21 @@ export async function readInto(
   await receive(req, maxBytes, options, (chunk) => {
     writer.append(chunk);
     freeAlone(chunk);
-  });
+  }).done;
   return writer.seal();
 }
 
-/** Like `readBytes`, but returns the chunks as they arrived. */
+/** Like `readInto`, but returns the chunks as they arrived, for a caller that holds a pooled buffer for them. */
 export async function readChunks(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer[]> {
   const chunks: Buffer[] = [];
-  await receive(req, maxBytes, options, (chunk) => void chunks.push(chunk));
+  await receive(req, maxBytes, options, (chunk) => void chunks.push(chunk)).done;
   return chunks;
 }
 
-/** Limits the memory of all bodies that are being received. It is made at its first use, when the budget is known. */
-let received: MemoryLimit | undefined;
+interface Receiving {
+  readonly done: Promise<void>;
+  cancel(error: CaskError): void;
+}
 
 /** Uses `data` events, because an async iterator takes longer than all other work. */
 function receive(
@@ -74,37 +110,32 @@ function receive(
   maxBytes: number,
   { readTimeoutMs, clock, onChunk }: ReadOptions,
   take: (chunk: Buffer) => void,
-): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let receivedBytes = 0;
-    const overloaded = "this node is receiving too much data, so the slowest requests were canceled";
-    received ??= new MemoryLimit(memorySizes().receivedBytes);
-    const memory = received.begin(() => end(new CaskError("OVERLOADED", overloaded)));
-    const end = (error?: CaskError) => {
-      cancel();
-      memory.end();
-      req.off("data", onData).off("end", onEnd).off("error", onError).off("close", onError);
-      if (!error) return resolve();
-      req.pause(); // the rest is discarded after the response
-      reject(error);
-    };
-    const onStall = () => end(stalled());
-    const onData = (part: Buffer) => {
-      receivedBytes += part.length;
-      if (receivedBytes > maxBytes) return end(new CaskError("TOO_LARGE", `more than ${maxBytes} bytes`));
-      onChunk?.(part);
-      take(part);
-      cancel();
-      cancel = clock.timer(readTimeoutMs, onStall);
-      memory.add(part.length);
-    };
-    const onEnd = () => end();
-    const onError = (error: Error = new Error("the client closed the connection")) =>
-      end(asCaskError(error, "BAD_REQUEST", "the request ended early"));
-    let cancel = clock.timer(readTimeoutMs, onStall);
-    if (req.destroyed) return onError();
-    req.on("data", onData).on("end", onEnd).on("error", onError).on("close", onError);
-  });
+): Receiving {
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  let receivedBytes = 0;
+  const end = (error?: CaskError) => {
+    cancelTimer();
+    req.off("data", onData).off("end", onEnd).off("error", onError).off("close", onError);
+    if (!error) return resolve();
+    req.pause(); // the rest is discarded after the response
+    reject(error);
+  };
+  const onStall = () => end(stalled());
+  const onData = (part: Buffer) => {
+    receivedBytes += part.length;
+    if (receivedBytes > maxBytes) return end(new CaskError("TOO_LARGE", `more than ${maxBytes} bytes`));
+    onChunk?.(part);
+    take(part);
+    cancelTimer();
+    cancelTimer = clock.timer(readTimeoutMs, onStall);
+  };
+  const onEnd = () => end();
+  const onError = (error: Error = new Error("the client closed the connection")) =>
+    end(asCaskError(error, "BAD_REQUEST", "the request ended early"));
+  let cancelTimer = clock.timer(readTimeoutMs, onStall);
+  if (req.destroyed) onError();
+  else req.on("data", onData).on("end", onEnd).on("error", onError).on("close", onError);
+  return { done: promise, cancel: end };
 }
 
 function joined(parts: readonly Buffer[]): Buffer {
@@ -121,6 +152,8 @@ function joined(parts: readonly Buffer[]): Buffer {
 export async function* receivedChunks(
   req: IncomingMessage,
   { readTimeoutMs, clock, onChunk }: ReadOptions,
+  /** Its reason must be a CaskError. */
+  signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const queue: Buffer[] = [];
   let outcome: CaskError | "complete" | undefined;
@@ -137,6 +170,7 @@ export async function* receivedChunks(
   const detach = finished(req, { writable: false }, (error) =>
     end(error ? asCaskError(error, "BAD_REQUEST", "the upload ended early") : "complete"),
   );
+  signal?.addEventListener("abort", () => end(signal.reason), { once: true });
   req.on("data", onData);
   try {
     while (true) {

@@ -1,10 +1,11 @@
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError, type ErrorCode } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
 import { PATH } from "../../peer/protocol.ts";
 import { methodsOf, pathOf, routeAt } from "../../protocol/routes.ts";
+import { holdResponse } from "./request-memory.ts";
 
 /** The HTTP status of each error code, for all APIs except that of S3, which has its own codes and statuses. */
 export const STATUS_OF_CODE: Record<ErrorCode, number> = {
@@ -145,8 +146,19 @@ export function assertKnown(what: string, names: Iterable<string>, known: readon
 /** Sends JSON and a newline in one write, with the headers that were set before. */
 export function sendJson(res: ServerResponse, status: number, value: unknown): void {
   const body = `${JSON.stringify(value)}\n`;
-  const headers = { "content-type": "application/json; charset=utf-8", "content-length": Buffer.byteLength(body) };
-  res.writeHead(status, headers).end(body);
+  sendDocument(res, status, { "content-type": "application/json; charset=utf-8" }, body);
+}
+
+/** Sends a rendered response. Throws OVERLOADED if it is large, and too many others wait for their clients. */
+export function sendDocument(
+  res: ServerResponse,
+  status: number,
+  headers: OutgoingHttpHeaders,
+  body: string | Buffer,
+): void {
+  const sizeBytes = Buffer.byteLength(body);
+  holdResponse(res, sizeBytes);
+  res.writeHead(status, { ...headers, "content-length": sizeBytes }).end(body);
 }
 
 /**

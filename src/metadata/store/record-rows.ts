@@ -1,5 +1,7 @@
 /** How records are stored: each is a row of the system bucket without data, whose fields are in `details.metadata`. */
+
 import * as v from "valibot";
+import { KIB } from "../../core/limits.ts";
 import type { Collection, Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { hasChecksum, isIntact } from "./checksum.ts";
@@ -68,11 +70,19 @@ export function recordEntries(db: SqliteFile, from: string, end: string | null =
   return rows.map((row) => entryOf(row, row.entry_id, row.entry_name)).sort(byNameAndId);
 }
 
-/** Returns where to end a range of names so that it has about a hundred records. */
+const PAGE_MAX_COUNT = 100;
+const PAGE_MAX_BYTES = 256 * KIB;
+
+/** Returns where to end a range of names so that it is quick to read. It has at least one name. */
 export function recordPageEnd(db: SqliteFile, from: string, end: string): string {
-  const sql = `SELECT name FROM versions INDEXED BY live
-    WHERE state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name > ? AND name < ? ORDER BY name LIMIT 1 OFFSET 100`;
-  return db.get<{ name: string }>(sql, from, end)?.name ?? end;
+  const sql = `SELECT name, octet_length(details) AS bytes FROM versions INDEXED BY live
+    WHERE state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name > ? AND name < ? ORDER BY name LIMIT ${PAGE_MAX_COUNT + 1}`;
+  let pageBytes = 0;
+  for (const [count, { name, bytes }] of db.all<{ name: string; bytes: number }>(sql, from, end).entries()) {
+    pageBytes += bytes;
+    if (count === PAGE_MAX_COUNT || pageBytes > PAGE_MAX_BYTES) return name;
+  }
+  return end;
 }
 
 function entryOf(row: VersionRow, id = row.id, name = row.name): Entry {
@@ -123,14 +133,44 @@ export function* checkRecords(db: SqliteFile): Generator<boolean> {
 /** Reads all records. One that a lookup by name would miss counts as corrupt. */
 export function verifyRecords(db: SqliteFile): Entry[] {
   function* read() {
-    const named = recordRanges().flatMap(({ from, end }) => recordEntries(db, from, end));
+    const named: Entry[] = [];
+    for (const { from, end } of recordRanges()) {
+      for (const row of db.iterate<JoinedRow>(BY_NAME, from, end ?? new Uint8Array())) {
+        named.push(withoutLongRow(db, entryOf(row, row.entry_id, row.entry_name)));
+      }
+    }
     const ids = new Set(named.map(({ id }) => id));
-    const others = db.all<VersionRow>(BY_AGE).filter(({ id, name }) => !ids.has(id) && !String(name).startsWith(PARTS));
+    const isMissed = ({ id, name }: VersionRow) => !ids.has(id) && !String(name).startsWith(PARTS);
+    const others: VersionRow[] = [];
+    for (const row of db.iterate<VersionRow>(BY_AGE)) if (isMissed(row)) others.push(row);
     const isFound = ({ name }: Entry) => db.getColumns(LOOKUP, SYSTEM_BUCKET, name) !== undefined;
     yield named.map((entry) => (isFound(entry) ? entry : { ...entry, row: null }));
     yield others.map((row) => ({ ...entryOf(row), row: null }));
   }
   return [...db.atOneMoment(read())].flat().sort(byNameAndId);
+}
+
+const KEPT_ROW_MAX_CHARS = 8 * KIB;
+
+/**
+ * The entries of a verification are kept for as long as any record is corrupt, and all long rows together may not fit
+ * into memory. So such a row is read again at each use, by its id, which needs no index.
+ */
+function withoutLongRow(db: SqliteFile, entry: Entry): Entry {
+  const { id, name, row } = entry;
+  if (!row || row.details.length <= KEPT_ROW_MAX_CHARS) return entry;
+  return rereadEntry(db, id, name);
+}
+
+function rereadEntry(db: SqliteFile, id: string, name: string): Entry {
+  return {
+    id,
+    name,
+    get row() {
+      const stored = db.get<VersionRow>("SELECT * FROM versions WHERE id = ?", id);
+      return stored ? entryOf(stored, id, name).row : null;
+    },
+  };
 }
 
 function byNameAndId(a: Entry, b: Entry): number {

@@ -2,6 +2,7 @@ import { LRUCache } from "lru-cache";
 import type { Pacer } from "../../core/async/steps.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Logger } from "../../core/log.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import type { VersionRecord } from "../../peer/replication-protocol.ts";
 import { type Collection, corruptRecord, isCorrupt, locationOf, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
@@ -13,7 +14,11 @@ import { decodeRecord, type Entry, encodeRecord, revisionOf } from "./record-row
 import type { NewVersion } from "./stored-row.ts";
 import type { MetadataTable } from "./table.ts";
 
-const CACHED_MAX_COUNT = 10_000;
+/** A cached value without the text of its records, such as the default settings of a bucket. */
+const CACHE_ENTRY_BYTES = 768;
+
+/** Decoded records, with what is compiled from them, take about so many bytes for each stored character. */
+const DECODED_FACTOR = 3;
 
 /** What records need from `MetadataStore`. */
 interface Store {
@@ -46,6 +51,9 @@ export class Records {
   private readonly log: Logger;
   /** The last verification of all records. Null if it found no damage; undefined if one is due. */
   private damage: { readonly asOf: number; readonly entries: Entry[]; readonly corrupt: Entry[] } | null | undefined;
+
+  /** The length of all rows that were read so far. It tells `cached` how large a value is. */
+  private readChars = 0;
 
   constructor(store: Store, log: Logger, onCorruption: () => void) {
     this.onCorruption = onCorruption;
@@ -144,13 +152,17 @@ export class Records {
 
   /** Caches the results of a function that reads records, until any record changes. */
   cached<T extends object>(compute: (key: string) => T): (key?: string) => T {
-    const cache = new LRUCache<string, { readonly asOf: number; readonly value: T }>({ maxSize: CACHED_MAX_COUNT });
+    const maxBytes = memorySizes().recordCacheBytes;
+    const cache = new LRUCache<string, { readonly asOf: number; readonly value: T }>({ maxSize: maxBytes });
     return (key = "") => {
       const known = cache.get(key);
       const asOf = this.store.recordChanges;
       if (known?.asOf === asOf) return known.value;
+      const charsBefore = this.readChars;
       const value = compute(key);
-      cache.set(key, { asOf, value }, { size: 1 });
+      const bytes = CACHE_ENTRY_BYTES + DECODED_FACTOR * (key.length + this.readChars - charsBefore);
+      // Even the largest value must be kept, because one request asks for it many times.
+      cache.set(key, { asOf, value }, { size: Math.min(bytes, Math.floor(maxBytes / 2)) });
       return value;
     };
   }
@@ -211,8 +223,14 @@ export class Records {
     throw new CaskError("CORRUPT", "the metadata database is damaged on this node");
   }
 
-  /** While anything is corrupt, lookups use the result of the verification, because the index may be damaged too. */
   private entries(from: string, end: string): Entry[] {
+    const entries = this.findEntries(from, end);
+    for (const { row } of entries) this.readChars += row?.details.length ?? 0;
+    return entries;
+  }
+
+  /** While anything is corrupt, lookups use the result of the verification, because the index may be damaged too. */
+  private findEntries(from: string, end: string): Entry[] {
     if (this.corrupt.length === 0) {
       const entries = this.store.table.recordEntries(from, end);
       if (entries.every(({ row }) => row)) return entries;

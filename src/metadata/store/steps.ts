@@ -55,14 +55,18 @@ export async function* allPages<Entry extends Version>(
   const page: Entry[] = [];
   let last: Entry | undefined;
   let from: string | null = "";
-  while (from !== null) {
-    const rest: ListOptions = { from, limit: PAGE_COUNT - page.length, mustPause: pacer.mustPause };
+  // In a function of its own, so that the suspended generator keeps no rows. A worker may have one for each bucket.
+  const readFrom = async (start: string) => {
+    const rest: ListOptions = { from: start, limit: PAGE_COUNT - page.length, mustPause: pacer.mustPause };
     const { files, next } = await finish(pacer, step(rest, last));
-    from = next;
     last = files.at(-1);
     page.push(...files);
+    return next;
+  };
+  while (from !== null) {
+    from = await readFrom(from);
     const partsCount = page.reduce((sum, entry) => sum + (blobsOf(entry)?.length ?? 0), 0);
-    if (next === null || page.length === PAGE_COUNT || partsCount >= PAGE_PARTS_COUNT) yield page.splice(0);
+    if (from === null || page.length === PAGE_COUNT || partsCount >= PAGE_PARTS_COUNT) yield page.splice(0);
     await pacer.pause();
   }
 }

@@ -332,10 +332,11 @@ export class MultipartUploads {
       throw new CaskError("NOT_FOUND", "the bucket was deleted during the upload: begin a new upload");
     // Clients send their SSE-C key with this request only if it has checksums.
     const { key } = hasCustomerKey(upload) && !customerKey ? {} : this.encrypting(upload, { customerKey, isEncrypted });
+    const chosenNumbers = new Set(chosen.map(({ number }) => number));
     const known = new Map<number, ObjectVersion>();
     for (let last: number | undefined = 0; last !== undefined; ) {
       const page = this.partsUnguarded(id, last, STEP_COUNT);
-      for (const { number, version } of page) known.set(number, version);
+      for (const { number, version } of page) if (chosenNumbers.has(number)) known.set(number, version);
       last = page[STEP_COUNT - 1]?.number;
       if (last !== undefined) await turn();
     }

@@ -29,8 +29,9 @@ export interface LifecycleOptions extends Uses<"metastore" | "buckets" | "replic
 
 /** One walk through all versions of a bucket. */
 interface Pass {
-  /** The rules, and the part of the day, for which it was begun. */
-  readonly key: string;
+  /** The revision of the rules, and the part of the day, for which it was begun. */
+  readonly revision: string;
+  readonly period: number;
   pages: AsyncIterator<readonly ListedVersion[]> | null;
   /** The last version visited, and how many noncurrent versions of its object were visited so far. */
   previous?: ListedVersion;
@@ -41,7 +42,7 @@ interface Pass {
 export class LifecycleWorker {
   private readonly options: LifecycleOptions;
   private passes = new Map<string, Pass>();
-  private ruled: { readonly recordChanges: number; readonly names: string[] } | undefined;
+  private ruled: { readonly recordChanges: number; readonly revisions: Map<string, string> } | undefined;
 
   constructor(options: LifecycleOptions) {
     this.options = options;
@@ -50,13 +51,13 @@ export class LifecycleWorker {
   async step(signal?: AbortSignal): Promise<StepResult> {
     const { metastore, replicator, isFirst } = this.options;
     const ruled = await this.ruledBuckets(signal);
-    if (ruled.length === 0 || !isFirst()) return "idle";
+    if (ruled.size === 0 || !isFirst()) return "idle";
     // Pull from a majority first: the rules may have been changed through another node.
     const nowMs = (await replicator.catchUpWith("majority")) ? metastore.clock.certainMs() : null;
     if (nowMs === null || !(await replicator.canSettle())) return "idle";
     const pacer = metastore.pacer(signal);
     const passes = new Map<string, Pass>();
-    for await (const bucket of pacer.each(ruled)) passes.set(bucket, this.passOf(bucket, nowMs));
+    for await (const [bucket, revision] of pacer.each(ruled)) passes.set(bucket, this.passOf(bucket, revision, nowMs));
     this.passes = passes;
     // A page that fails is seen again in the next pass, and holds up no other.
     const errors: unknown[] = [];
@@ -66,27 +67,29 @@ export class LifecycleWorker {
     return [...this.passes.values()].some(({ pages }) => pages) ? { afterMs: PAUSE_MS } : "idle";
   }
 
-  /** A long pass has thousands of steps, so they must not look at the buckets without rules. */
-  private async ruledBuckets(signal: AbortSignal | undefined): Promise<string[]> {
+  /**
+   * Returns the revision of the rules for each bucket that has some. A long pass has thousands of steps, so they must
+   * not read the rules of other buckets.
+   */
+  private async ruledBuckets(signal: AbortSignal | undefined): Promise<Map<string, string>> {
     const { metastore, buckets } = this.options;
     const { recordChanges } = metastore;
     if (this.ruled?.recordChanges !== recordChanges) {
-      const names: string[] = [];
+      const revisions = new Map<string, string>();
       for await (const bucket of metastore.pacer(signal).each(metastore.records.allKeys(LIFECYCLE))) {
-        if (buckets.history(bucket).lifecycle) names.push(bucket);
+        if (buckets.history(bucket).lifecycle) revisions.set(bucket, metastore.records.revision(LIFECYCLE, bucket));
       }
-      this.ruled = { recordChanges, names };
+      this.ruled = { recordChanges, revisions };
     }
-    return this.ruled.names;
+    return this.ruled.revisions;
   }
 
   /** A pass that takes long is finished first, unless the rules have changed. */
-  private passOf(bucket: string, nowMs: number): Pass {
-    const rules = JSON.stringify(this.rulesOf(bucket));
-    const key = `${rules} ${Math.floor(nowMs / PASS_EVERY_MS)}`;
+  private passOf(bucket: string, revision: string, nowMs: number): Pass {
+    const period = Math.floor(nowMs / PASS_EVERY_MS);
     const last = this.passes.get(bucket);
-    if (last?.key === key || (last?.pages && last.key.startsWith(rules))) return last;
-    return { key, pages: this.options.history.listUnguarded(bucket), oldCount: 0 };
+    if (last?.revision === revision && (last.period === period || last.pages)) return last;
+    return { revision, period, pages: this.options.history.listUnguarded(bucket), oldCount: 0 };
   }
 
   private rulesOf(bucket: string): readonly LifecycleRule[] {

@@ -4,8 +4,8 @@ import { administersAll } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
 import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
 import { decodeDocument } from "../../core/text.ts";
-import { readBytes } from "../../http/transfer/read-body.ts";
-import { closeAfter, sendJson } from "../../http/transfer/responses.ts";
+import { readDocument } from "../../http/transfer/read-body.ts";
+import { closeAfter, sendDocument, sendJson } from "../../http/transfer/responses.ts";
 import { NoSuchAccessKey } from "../../iam/stored-keys.ts";
 import { NoSuchPolicy } from "../../iam/stored-policies.ts";
 import { openEnvelope, sealEnvelope } from "../../protocol/envelope.ts";
@@ -41,12 +41,7 @@ function nameOf({ method, key }: S3Request): string {
 export async function answerAdmin(context: S3Context, request: S3Request, response: ServerResponse): Promise<void> {
   try {
     const body = await carryOut(context, request);
-    response
-      .writeHead(COMMANDS[nameOf(request)]?.status ?? 200, {
-        "content-type": "application/json",
-        "content-length": Buffer.byteLength(body),
-      })
-      .end(body);
+    sendDocument(response, COMMANDS[nameOf(request)]?.status ?? 200, { "content-type": "application/json" }, body);
   } catch (error) {
     const { status, code, message, advice } = asS3Error(error);
     if (status === 500) throw error;
@@ -81,7 +76,7 @@ async function carryOut(context: S3Context, request: S3Request): Promise<string 
       "NOT_BUILT",
       `cask does not support ${name.slice(0, 100)} of mc admin, only users, service accounts, policies, quotas and info`,
     );
-  const bytes = await readBytes(http, SMALL_BODY_MAX_BYTES, context);
+  const bytes = await readDocument(http, SMALL_BODY_MAX_BYTES, context);
   if (bytes.length > 0 && request.headers[CONTENT_HASH] !== hash("sha256", bytes))
     throw new S3Error(400, "XAmzContentSHA256Mismatch");
   const body = command.isEncrypted && bytes.length > 0 ? await openEnvelope(bytes, key.secret) : decodeDocument(bytes);

@@ -7,7 +7,7 @@ import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
 import { CaskError, type ErrorCode } from "../../core/errors.ts";
 import { KIB } from "../../core/limits.ts";
 import { decodeDocument, parseForm } from "../../core/text.ts";
-import { readBytes } from "../../http/transfer/read-body.ts";
+import { readDocument } from "../../http/transfer/read-body.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { S3Context } from "../../serving/context.ts";
 import { senderOf } from "../auth/authenticate.ts";
@@ -41,7 +41,7 @@ export function asksForSts({ bucket, method, query, headers }: S3Request): boole
 }
 
 export async function answerSts(context: S3Context, request: S3Request, response: ServerResponse): Promise<void> {
-  const body = await readBytes(request.http, BODY_MAX_BYTES, context);
+  const body = await readDocument(request.http, BODY_MAX_BYTES, context);
   const RequestId = String(response.getHeader("x-amz-request-id"));
   try {
     const fields = fieldsOf(request, body);

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from "node:http";
+import { noteAuthenticated } from "../../http/transfer/request-memory.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { S3Context } from "../../serving/context.ts";
 import type { S3Exchange } from "../context.ts";
@@ -52,6 +53,7 @@ export function authenticate(
   if (signature.presignedMs !== undefined && signature.presignedMs + 1_000 <= access.removedMs(signature.accessKey)) {
     throw denied("this URL is dated before its access key was removed: presign it again");
   }
+  noteAuthenticated(http);
   noteForAudit(http, { claimedKey: undefined, key: ofToken?.key?.name ?? signature.accessKey });
   return { signature, key: ofToken ? ofToken.key : access.keyOf(signature.accessKey), session: ofToken?.session };
 }

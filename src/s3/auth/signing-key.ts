@@ -1,14 +1,20 @@
 import { createHmac, createSecretKey } from "node:crypto";
 import { LRUCache } from "lru-cache";
+import { KIB, MIB } from "../../core/limits.ts";
 
-const KEYS_MAX_COUNT = 1_000;
+const CACHE_MAX_BYTES = MIB;
+const KEY_BYTES = KIB;
 
 /** Returns the signature of a text in hexadecimal. */
 export type Sign = (text: string) => string;
 
 /** Derives SigV4 signing keys, each valid for one day, region and service. */
 export class SigningKeys {
-  private readonly keys = new LRUCache<string, Sign>({ max: KEYS_MAX_COUNT });
+  /** Anybody who knows the name of an access key can choose the region, and so the length of an id. */
+  private readonly keys = new LRUCache<string, Sign>({
+    maxSize: CACHE_MAX_BYTES,
+    sizeCalculation: (_sign, id) => KEY_BYTES + id.length,
+  });
   private last: { secret: string; day: string; region: string; service: string; sign: Sign } | undefined;
 
   of(secret: string, day: string, region: string, service = "s3"): Sign {

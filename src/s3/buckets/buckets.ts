@@ -6,7 +6,7 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { decodeDocument } from "../../core/text.ts";
 import { md5Of } from "../../http/transfer/content-md5.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
-import { readBytes } from "../../http/transfer/read-body.ts";
+import { readDocument } from "../../http/transfer/read-body.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { checkOwnership } from "../../serving/rules/bucket-access.ts";
 import { aclIn } from "../attributes/acl.ts";
@@ -16,7 +16,7 @@ import { checkChecksum } from "../content/checksums.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { invalidArgument, S3Error } from "../errors.ts";
 import { countIn } from "../request.ts";
-import { acceptedRoot, checkElements, parseXml, parseXmlList } from "../xml.ts";
+import { acceptedRoot, checkElements, parseLongXml } from "../xml.ts";
 
 const XML_MAX_BYTES = 2 * 2 ** 20;
 const PAGE_MAX_COUNT = 10_000;
@@ -159,15 +159,14 @@ export function noSuchBucket(): S3Error {
   return new S3Error(404, "NoSuchBucket");
 }
 
-/** Parses the XML request body. Rejects as `bodyText` does. `item` is an element that may occur thousands of times. */
+/** Parses the XML request body. Rejects as `bodyText` does. */
 export async function bodyXml(
   exchange: S3Exchange,
   usualRoot: string,
-  { isOfObject = false, item = "" }: { readonly isOfObject?: boolean; readonly item?: string } = {},
+  { isOfObject = false }: { readonly isOfObject?: boolean } = {},
 ) {
   const text = await bodyText(exchange, XML_MAX_BYTES, "MalformedXML", isOfObject);
-  const root = acceptedRoot(text, usualRoot);
-  return item === "" ? parseXml(text, root) : parseXmlList(text, root, item);
+  return parseLongXml(text, acceptedRoot(text, usualRoot));
 }
 
 /**
@@ -180,7 +179,7 @@ export async function bodyText(
   malformedCode: "MalformedXML" | "MalformedPolicy",
   isOfObject = false,
 ): Promise<string> {
-  const bytes = await readBytes(request.http, maxBytes, context);
+  const bytes = await readDocument(request.http, maxBytes, context);
   const sha256 = String(request.headers["x-amz-content-sha256"]);
   if (sha256.startsWith("STREAMING-")) {
     throw new S3Error(400, "InvalidRequest", "this request must not be encoded in chunks");

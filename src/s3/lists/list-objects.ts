@@ -1,5 +1,6 @@
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
+import { holdPage } from "../../http/transfer/request-memory.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import {
   etagOf,
@@ -121,6 +122,7 @@ async function list<Entry extends Version>(
   const { context, request } = exchange;
   const asked = parse(exchange);
   const { prefix, delimiter, maxKeys, encode, isEncoded } = asked;
+  await holdPage(request.http, maxKeys);
   const emptyPage = { files: [], folders: [], next: null, last: "" };
   const pageQuery = {
     prefix,

@@ -1,4 +1,5 @@
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
+import { holdPage } from "../../http/transfer/request-memory.ts";
 import { keyAfter } from "../../metadata/object-key.ts";
 import { etagOf, type MultipartUpload } from "../../metadata/object-version.ts";
 import type { UploadCursor } from "../../metadata/store/lists.ts";
@@ -18,6 +19,7 @@ export const listParts: Answer = async (exchange) => {
   const { context, request } = exchange;
   const limit = Math.min(countIn(request.query, "max-parts") ?? PAGE_COUNT, PAGE_COUNT);
   const marker = countIn(request.query, "part-number-marker") ?? 0;
+  await holdPage(request.http, limit);
   const parts = await context.multipart.listParts(request.query.get("uploadId") ?? "", marker, limit + 1);
   const upload = await findUpload(exchange);
   const page = parts.slice(0, limit);
@@ -50,6 +52,7 @@ export const listUploads: Answer = async (exchange) => {
   const prefix = query.get("prefix") ?? "";
   const delimiter = query.get("delimiter") ?? "";
   await mustExist(exchange);
+  await holdPage(request.http, limit);
   const uploads = await context.multipart.list(request.bucket, {
     prefix,
     delimiter,

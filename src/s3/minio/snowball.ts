@@ -64,20 +64,20 @@ async function putArchive(exchange: S3Exchange): Promise<void> {
 async function receive(exchange: S3Exchange) {
   const body = bodyOfExchange(exchange, null);
   if ((body.sizeBytes ?? 0) > ARCHIVE_MAX_BYTES) throw tooLarge();
-  // An archive is in memory twice while its chunks are joined.
-  assertRoomFor(LARGE_ARCHIVE, 2 * (body.sizeBytes ?? 0));
-  const chunks: Uint8Array[] = [];
+  assertRoomFor(LARGE_ARCHIVE, body.sizeBytes ?? 0);
+  // The operating system provides the pages of a large buffer only as they are written.
+  const bytes = Buffer.alloc(body.sizeBytes ?? ARCHIVE_MAX_BYTES);
   let sizeBytes = 0;
   let checkedBytes = 0;
   for await (const chunk of copiesOf("whole" in body ? [await body.whole()] : body.chunks)) {
+    if (sizeBytes + chunk.length > bytes.length) throw tooLarge();
+    bytes.set(chunk, sizeBytes);
     sizeBytes += chunk.length;
-    if (sizeBytes > ARCHIVE_MAX_BYTES) throw tooLarge();
-    chunks.push(chunk);
     if (sizeBytes < checkedBytes + ROOM_CHECK_BYTES) continue;
-    assertRoomFor(LARGE_ARCHIVE, sizeBytes);
+    assertRoomFor(LARGE_ARCHIVE, 2 * ROOM_CHECK_BYTES);
     checkedBytes = sizeBytes;
   }
-  return { bytes: Buffer.concat(chunks), etag: (await body.complete())?.etag };
+  return { bytes: bytes.subarray(0, sizeBytes), etag: (await body.complete())?.etag };
 }
 
 async function decompressed(bytes: Buffer): Promise<Buffer> {
@@ -96,26 +96,41 @@ function tooLarge(): S3Error {
   return notImplemented(`snowball archives of more than ${ARCHIVE_MAX_BYTES} bytes: send several smaller ones`);
 }
 
-/** Validates and authorizes all files before it stores the first. Of several files with one path, the last wins. */
+/**
+ * Validates and authorizes all files before it stores the first. Of several files with one path, the last wins. The
+ * archive is read twice, because the objects of all its files would take several times its size.
+ */
 async function extract(exchange: S3Exchange, archive: Buffer): Promise<void> {
   const { http } = exchange.request;
   const uploader = uploaderOf(exchange);
   const lock = await lockIn(exchange);
   const verdict = verdictOf(http);
-  const files = new Map<string, { object: ReturnType<typeof newObject>; bytes: Buffer }>();
+  const lastOffsets = new Map<string, number>();
   for await (const entry of tarEntries(archive)) {
     const key = keyOf(exchange, entry);
-    if (key !== null) files.set(key, { object: admitted(exchange, key, entry), bytes: entry.bytes });
+    if (key === null) continue;
+    admitted(exchange, key, entry);
+    lastOffsets.set(pathOf(entry), entry.offset);
   }
-  const all = [...files.values()];
-  for (let at = 0; at < all.length; at += STEP_COUNT) {
+  const store = async (entry: TarEntry) => {
+    const object = admitted(exchange, keyOf(exchange, entry) as string, entry);
+    await putAs(uploader, { ...object, ...lock }, { ...uploadOf(entry.bytes), requested: uploader.requested });
+    auditItem(http, { verdict: verdict && { ...verdict, scope: object.name }, status: 200 });
+  };
+  const step: TarEntry[] = [];
+  const storeStep = async () => {
     uploader.signal.throwIfAborted();
-    const storing = all.slice(at, at + STEP_COUNT).map(async ({ object, bytes }) => {
-      await putAs(uploader, { ...object, ...lock }, { ...uploadOf(bytes), requested: uploader.requested });
-      auditItem(http, { verdict: verdict && { ...verdict, scope: object.name }, status: 200 });
-    });
-    await Promise.all(storing);
+    await Promise.all(step.splice(0).map(store));
+  };
+  for await (const entry of tarEntries(archive)) {
+    if (lastOffsets.get(pathOf(entry)) === entry.offset) step.push(entry);
+    if (step.length === STEP_COUNT) await storeStep();
   }
+  await storeStep();
+}
+
+function pathOf({ path, isFolder }: TarEntry): string {
+  return posix.join("/", path, isFolder ? "/" : "");
 }
 
 function uploadOf(bytes: Buffer) {
@@ -127,9 +142,9 @@ function uploadOf(bytes: Buffer) {
 }
 
 /** Returns null for an entry that becomes no object. */
-function keyOf({ request: { headers } }: S3Exchange, { path, isFolder }: TarEntry): string | null {
-  const own = posix.join("/", path, isFolder ? "/" : "");
-  if (isFolder && (own === "/" || headers[`${OPTION}ignore-dirs`] === "true")) return null;
+function keyOf({ request: { headers } }: S3Exchange, entry: TarEntry): string | null {
+  const own = pathOf(entry);
+  if (entry.isFolder && (own === "/" || headers[`${OPTION}ignore-dirs`] === "true")) return null;
   return posix.join("/", textOf(String(headers[`${OPTION}prefix`] ?? "")), own).slice(1);
 }
 

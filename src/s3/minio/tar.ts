@@ -22,6 +22,8 @@ export interface TarEntry {
   readonly isFolder: boolean;
   /** The entry's content, as a view of the archive. */
   readonly bytes: Buffer;
+  /** Where the content begins in the archive. No other entry has the same. */
+  readonly offset: number;
   /** The entry's pax records. */
   readonly records: ReadonlyMap<string, string>;
 }
@@ -75,7 +77,7 @@ function entryOf(archive: Buffer, { name, type, size, pax, byteOffset }: ParsedH
   if (bytes.length !== size) throw invalidArchive("it ends within a file");
   const records = new Map<string, string>(Object.entries(pax ?? {}));
   if (records.size > RECORDS_MAX_COUNT) throw invalidArchive(`a file has more than ${RECORDS_MAX_COUNT} pax records`);
-  return { path: name, isFolder: type === "directory", bytes, records };
+  return { path: name, isFolder: type === "directory", bytes, offset: byteOffset, records };
 }
 
 export function invalidArchive(why: string): S3Error {

@@ -58,7 +58,7 @@ async function finishedBefore(exchange: S3Exchange): Promise<ObjectVersion | nul
 }
 
 async function completeNow(exchange: S3Exchange): Promise<ObjectVersion> {
-  const parts = await partsIn(await bodyXml(exchange, "CompleteMultipartUpload", { isOfObject: true, item: "Part" }));
+  const parts = await partsIn(await bodyXml(exchange, "CompleteMultipartUpload", { isOfObject: true }));
   const upload = await findUpload(exchange);
   const mode = modeOf(upload);
   checkMode(exchange, mode);

@@ -91,7 +91,7 @@ export const putLifecycle: Answer = async (exchange) => {
   const minimumSize = String(request.headers[MINIMUM_SIZE] ?? MINIMUM_SIZES[0]);
   if (!MINIMUM_SIZES.includes(minimumSize))
     throw invalidArgument(`${MINIMUM_SIZE}: expected ${MINIMUM_SIZES.join(" or ")}`);
-  const body = await bodyXml(exchange, "LifecycleConfiguration", { item: "Rule" });
+  const body = await bodyXml(exchange, "LifecycleConfiguration");
   checkElements(body, ["Rule"]);
   const given = listOf(body["Rule"]);
   if (given.length === 0) throw malformed();

@@ -10,7 +10,7 @@ import { ADMIN_PATH, S3_PROBES } from "./s3-probes.ts";
 import type { Call } from "./server.ts";
 
 /** These POST routes need a second node or a webhook. */
-const OUT_OF_REACH = [
+export const OUT_OF_REACH = [
   ...[PATH.changes, PATH.announce, PATH.changeFile, PATH.names, PATH.batch, PATH.fetch],
   ...[PATH.heartbeat, PATH.forget, "/join/", "/retire/", "/placement/", "/webhooks/"],
 ];
@@ -25,7 +25,8 @@ export function unmeasuredRoutes(): string[] {
   return all.filter((route) => !covered.has(route));
 }
 
-function routeOf({ api, line, headers = {} }: Call): string | undefined {
+/** Returns the row of the tables that answers a call. */
+export function routeOf({ api, line, headers = {} }: Call): string | undefined {
   const [method, path = "", query] = line.split(/[ ?]/);
   if (api !== "s3") {
     const paths = routeAt(path)?.at ?? [];

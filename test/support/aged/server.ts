@@ -101,16 +101,7 @@ export class AgedServer {
 
   /** Rejects unless the response has the expected status. */
   async open(call: Call, signal?: AbortSignal): Promise<IncomingMessage> {
-    const [method = "", path = ""] = call.line.split(" ");
-    const url = `http://${this.machine.host}:${call.api === "s3" ? PORTS.s3 : PORTS.console}`;
-    const given = call.body ?? "";
-    const isRaw = typeof given === "string" || given instanceof Uint8Array;
-    const body = isRaw ? given : JSON.stringify(given);
-    const own = { ...(!isRaw && { "content-type": "application/json" }), ...call.headers };
-    const headers =
-      call.api === "s3"
-        ? signedHeaders(url, { method, path, body, headers: own }, ROOT)
-        : { ...this.headersFor(call), ...own };
+    const { url, method, path, headers, body } = prepared(call, this.machine, this.clusterSecret);
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const sent = request(url + path, { method, headers, signal: call.resets ? undefined : signal }, resolve);
       if (call.resets) signal?.addEventListener("abort", () => sent.destroyed || sent.socket?.resetAndDestroy());
@@ -142,9 +133,24 @@ export class AgedServer {
       await this.send({ api: "http", line: `POST /workers/${encodeURIComponent(name)}/${action}/`, body: {} });
     }
   }
+}
 
-  private headersFor({ api }: Call): Record<string, string> {
-    if (api === "peer") return { [HEADER.secret]: this.clusterSecret };
-    return { authorization: `Bearer ${ROOT.secret}`, accept: api === "console" ? "text/html" : "application/json" };
-  }
+/** Returns the request for a call, with its credentials. */
+export function prepared(call: Call, machine: Machine, clusterSecret: string) {
+  const [method = "", path = ""] = call.line.split(" ");
+  const url = `http://${machine.host}:${call.api === "s3" ? PORTS.s3 : PORTS.console}`;
+  const given = call.body ?? "";
+  const isRaw = typeof given === "string" || given instanceof Uint8Array;
+  const body = isRaw ? given : JSON.stringify(given);
+  const own = { ...(!isRaw && { "content-type": "application/json" }), ...call.headers };
+  const headers =
+    call.api === "s3"
+      ? signedHeaders(url, { method, path, body, headers: own }, ROOT)
+      : { ...headersFor(call, clusterSecret), ...own };
+  return { url, method, path, headers, body };
+}
+
+function headersFor({ api }: Call, clusterSecret: string): Record<string, string> {
+  if (api === "peer") return { [HEADER.secret]: clusterSecret };
+  return { authorization: `Bearer ${ROOT.secret}`, accept: api === "console" ? "text/html" : "application/json" };
 }

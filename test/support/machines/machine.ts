@@ -63,6 +63,10 @@ export class Machine {
     return this.server !== undefined;
   }
 
+  get pid(): number | undefined {
+    return this.server?.pid;
+  }
+
   get drives(): number[] {
     return Array.from({ length: this.driveCount }, (_, i) => i + 1);
   }

@@ -1,15 +1,20 @@
 import { LRUCache } from "lru-cache";
+import { KIB, MIB } from "../../../core/limits.ts";
 import { Admission } from "../../../core/memory/admission.ts";
 import type { ObjectVersion } from "../../object-version.ts";
 import type { TableWriter } from "./thread.ts";
 
-const OBJECTS_MAX_COUNT = 2_000;
+const CACHE_MAX_BYTES = 4 * MIB;
+
+/** A version with its entry in the cache, without the text that its client has chosen. */
+const VERSION_BYTES = 2 * KIB;
+const PART_BYTES = 160;
 
 /** Caches current versions until the next metadata write. A lookup in SQLite takes a lock, and parses all parts. */
 export class LookupCache {
   private readonly versions = new LRUCache<string, { readonly version: ObjectVersion; readonly writes: number }>({
-    maxSize: OBJECTS_MAX_COUNT,
-    sizeCalculation: ({ version }) => weightOf(version),
+    maxSize: CACHE_MAX_BYTES,
+    sizeCalculation: ({ version }) => bytesOf(version),
   });
   private readonly admission = new Admission();
   private begunCount = 0;
@@ -39,7 +44,7 @@ export class LookupCache {
     if (known?.writes === writes) return known.version;
     const found = table.find(bucket, name);
     if (!found) return null;
-    const wouldEvict = !known && this.versions.calculatedSize + weightOf(found) > OBJECTS_MAX_COUNT;
+    const wouldEvict = !known && this.versions.calculatedSize + bytesOf(found) > CACHE_MAX_BYTES;
     if (wouldEvict && !this.admission.admits()) return found;
     const version = copyOf(found);
     this.versions.set(id, { version, writes });
@@ -51,9 +56,16 @@ export class LookupCache {
   }
 }
 
-/** An object counts once, and once more for each hundred parts. */
-function weightOf({ details }: ObjectVersion): number {
-  return 1 + Math.floor(details.parts.length / 100);
+function bytesOf({ name, details }: ObjectVersion): number {
+  const fields = [details.headers, details.metadata, details.tags];
+  const chars = 2 * name.length + fields.reduce((sum, each) => sum + charsOf(each), 0);
+  return VERSION_BYTES + 2 * chars + PART_BYTES * details.parts.length;
+}
+
+function charsOf(fields: Readonly<Record<string, string>> | undefined): number {
+  let chars = 0;
+  for (const name in fields) chars += name.length + (fields[name]?.length ?? 0);
+  return chars;
 }
 
 /**

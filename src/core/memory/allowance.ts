@@ -1,0 +1,156 @@
+import type { Clock } from "../async/clock.ts";
+import { WAIT_MAX_MS } from "../async/request-limit.ts";
+import { CaskError } from "../errors.ts";
+import { InFlight } from "./in-flight.ts";
+
+/** A client may take this long to send its request or to read its response, even if others wait for its memory. */
+export const GRACE_MS = 2_000;
+
+/** While requests wait, they look this often for holders whose grace has ended. */
+export const LOOK_EVERY_MS = 250;
+
+/** What a request needs of an allowance. */
+export interface Claim {
+  readonly bytes: number;
+  /** Whether the request can't go on until its client sends or reads more. */
+  waitsForClient(): boolean;
+  /** Ends the request, because its client is too slow. Its memory counts as free at once. */
+  cancel(): void;
+}
+
+/** Gives the memory back, or leaves the queue. Further calls have no effect. */
+export type Release = () => void;
+
+export interface Turn {
+  /** Rejects with OVERLOADED if the queue is full, if the wait is too long, or after `release`. */
+  readonly granted: Promise<void>;
+  readonly release: Release;
+}
+
+interface Holder {
+  readonly claim: Claim;
+  readonly sinceMs: number;
+  readonly release: Release;
+}
+
+interface Waiter extends PromiseWithResolvers<void> {
+  readonly claim: Claim;
+  readonly sinceMs: number;
+  readonly heldBytes: number;
+  release?: Release;
+}
+
+/**
+ * A part of the memory budget that requests share. It admits claims for as long as it is not used up, so the last one
+ * may overdraw it, and even a claim that is larger than the whole allowance gets its turn. Further claims wait in the
+ * order of their arrival.
+ *
+ * A client could keep its memory for ever by sending or reading slowly. So when a claim does not fit, holders that wait
+ * for their clients are canceled. They first get a grace period: without it, each new request of a flood would cancel
+ * one that is about to finish, and none would succeed.
+ */
+export class Allowance {
+  private readonly maxBytes: () => number;
+  private readonly clock: Clock;
+  private readonly holders = new InFlight<Holder>();
+  private readonly waiters: Waiter[] = [];
+  private usedBytes = 0;
+  /** What the waiting requests hold meanwhile. It has the same limit. */
+  private waitingBytes = 0;
+  private isWatching = false;
+
+  constructor(maxBytes: () => number, clock: Clock) {
+    this.maxBytes = maxBytes;
+    this.clock = clock;
+  }
+
+  /** Returns null if the caller must `wait`, or do without. */
+  tryTake(claim: Claim): Release | null {
+    if (this.waiters.length > 0) return null;
+    if (this.isUsedUp()) this.cancelSlow();
+    return this.isUsedUp() ? null : this.grant(claim);
+  }
+
+  /** `heldBytes` is the memory that the request already has, and keeps while it waits. */
+  wait(claim: Claim, heldBytes: number): Turn {
+    if (this.waitingBytes >= this.maxBytes()) return { granted: Promise.reject(noMemory()), release: () => undefined };
+    const waiter: Waiter = { ...Promise.withResolvers<void>(), claim, heldBytes, sinceMs: this.clock.nowMs() };
+    this.waiters.push(waiter);
+    this.waitingBytes += heldBytes;
+    if (!this.isWatching) this.watch();
+    const release = () => {
+      if (waiter.release) waiter.release();
+      else this.refuse(waiter);
+    };
+    return { granted: waiter.promise, release };
+  }
+
+  private isUsedUp(): boolean {
+    return this.usedBytes >= this.maxBytes();
+  }
+
+  private grant(claim: Claim): Release {
+    let isHeld = true;
+    const release = () => {
+      if (!isHeld) return;
+      isHeld = false;
+      remove();
+      this.usedBytes -= claim.bytes;
+      this.serveQueue();
+    };
+    const remove = this.holders.add({ claim, release, sinceMs: this.clock.nowMs() });
+    this.usedBytes += claim.bytes;
+    return release;
+  }
+
+  /** Begins with the largest holders, so that as few clients as possible lose their request. */
+  private cancelSlow(): void {
+    const graceEndedMs = this.clock.nowMs() - GRACE_MS;
+    const slow = this.holders.items().filter(({ claim, sinceMs }) => sinceMs <= graceEndedMs && claim.waitsForClient());
+    slow.sort((a, b) => b.claim.bytes - a.claim.bytes);
+    for (const { claim, release } of slow) {
+      if (!this.isUsedUp() && this.waiters.length === 0) return;
+      release();
+      claim.cancel();
+    }
+  }
+
+  private serveQueue(): void {
+    while (this.waiters[0] && !this.isUsedUp()) {
+      const waiter = this.waiters[0];
+      this.leaveQueue(waiter);
+      waiter.release = this.grant(waiter.claim);
+      waiter.resolve();
+    }
+  }
+
+  private refuse(waiter: Waiter): void {
+    this.leaveQueue(waiter);
+    waiter.reject(noMemory());
+  }
+
+  private leaveQueue(waiter: Waiter): void {
+    const at = this.waiters.indexOf(waiter);
+    if (at < 0) return;
+    this.waiters.splice(at, 1);
+    this.waitingBytes -= waiter.heldBytes;
+  }
+
+  private watch(): void {
+    this.isWatching = this.waiters.length > 0;
+    if (!this.isWatching) return;
+    this.clock.timer(LOOK_EVERY_MS, () => {
+      if (this.waiters.length > 0) this.cancelSlow();
+      const overdueMs = this.clock.nowMs() - WAIT_MAX_MS;
+      while (this.waiters[0] && this.waiters[0].sinceMs <= overdueMs) this.refuse(this.waiters[0]);
+      this.watch();
+    });
+  }
+}
+
+export function noMemory(): CaskError {
+  return new CaskError(
+    "OVERLOADED",
+    "this node has no memory for another such request: send fewer at a time, or give it more (CASK_MEMORY)",
+  );
+}

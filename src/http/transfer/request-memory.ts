@@ -1,0 +1,185 @@
+/**
+ * Charges what a request holds to the memory budget, until its response has been sent and its work has ended. Large
+ * uploads and downloads are charged in `core/memory/transfers.ts` instead. Decision 126 has the reasons.
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { SystemClock } from "../../core/async/clock.ts";
+import { CaskError } from "../../core/errors.ts";
+import { KIB } from "../../core/limits.ts";
+import { Allowance, type Claim, noMemory, type Release } from "../../core/memory/allowance.ts";
+import { memorySizes, WAITING_UPLOAD_BYTES } from "../../core/memory/budget.ts";
+
+/** A stranger has not been authenticated, or not yet. On a server without access keys, everybody is a client. */
+export type Sender = "client" | "stranger" | "node";
+
+/** The size of each sender's allowances, as a fraction of `MemorySizes.requestBytes`. */
+const FRACTIONS: Readonly<Record<Sender, number>> = { client: 1, stranger: 0.25, node: 1 };
+
+/**
+ * Each use has its own allowance, so that a flood of one kind of request delays no other kind. A request claims them in
+ * this order, and never waits for one that it already holds, so no two requests can wait for each other.
+ *
+ * Up to `freeBytes`, a claim costs nothing. The objects of the request itself are as large, and a small response goes
+ * straight into the socket's buffer.
+ */
+const USES = {
+  /** The body of a small upload, or of a request from another node. */
+  upload: { freeBytes: 4 * KIB },
+  /** The bytes of a document, such as a list of objects to delete. */
+  body: { freeBytes: 4 * KIB },
+  /** A document once it is parsed, with the work on its items. */
+  document: { freeBytes: 64 * KIB },
+  /** The rows of a listing, while they are collected. */
+  page: { freeBytes: 64 * KIB },
+  /** A rendered response, until the client has read it. */
+  response: { freeBytes: 64 * KIB },
+} as const;
+
+type Use = keyof typeof USES;
+
+/** A row of a listing with a key of usual length, and its part of the response. */
+const ROW_BYTES = 2 * KIB;
+
+/** The objects of a request and its response, with usual headers. */
+const REQUEST_BYTES = 8 * KIB;
+
+const clock = new SystemClock();
+
+/** Like the memory itself, they are shared by the whole process. */
+const allowances = new Map<`${Sender} ${Use}`, Allowance>();
+
+function allowanceFor(sender: Sender, use: Use): Allowance {
+  const known = allowances.get(`${sender} ${use}`);
+  if (known) return known;
+  const allowance = new Allowance(() => FRACTIONS[sender] * memorySizes().requestBytes, clock);
+  allowances.set(`${sender} ${use}`, allowance);
+  return allowance;
+}
+
+const ACCOUNT = Symbol("account");
+
+type Request = IncomingMessage & { [ACCOUNT]?: Account };
+
+/** The memory of one request. Most requests never claim any, so this does nothing until the first claim. */
+class Account {
+  /** Called at each claim, so that small requests don't pay for the answer. */
+  senderOf: () => Sender;
+  /**
+   * The handler's promise. A handler goes on after its client has left, and clients that give up and try again would
+   * otherwise pile up work that is not charged.
+   */
+  work: Promise<unknown> | undefined;
+  private readonly req: IncomingMessage;
+  private readonly res: ServerResponse;
+  private releases: Release[] | undefined;
+
+  constructor(req: IncomingMessage, res: ServerResponse, senderOf: () => Sender) {
+    this.req = req;
+    this.res = res;
+    this.senderOf = senderOf;
+  }
+
+  /** Resolves with the function that releases the memory early. */
+  async hold(use: Use, bytes: number, cancelReading?: (error: CaskError) => void): Promise<Release> {
+    const { req, res } = this;
+    const isReading = () => cancelReading !== undefined && !req.complete;
+    const claim: Claim = {
+      bytes,
+      waitsForClient: () => res.headersSent || isReading(),
+      cancel: () => (res.headersSent ? res.destroy() : cancelReading?.(tooSlow())),
+    };
+    const allowance = allowanceFor(this.senderOf(), use);
+    const taken = allowance.tryTake(claim);
+    if (taken) return this.track(taken);
+    // Node.js reads the beginning of a body before anybody asks for it.
+    const heldBytes = REQUEST_BYTES + (cancelReading ? Math.min(declaredBytes(req), WAITING_UPLOAD_BYTES) : 0);
+    const { granted, release } = allowance.wait(claim, heldBytes);
+    this.track(release);
+    await granted;
+    return release;
+  }
+
+  /** The response replaces all that the request has held. It can't wait, because its memory is already in use. */
+  holdResponse(bytes: number): void {
+    this.releaseAll();
+    if (bytes <= USES.response.freeBytes) return;
+    const claim: Claim = { bytes, waitsForClient: () => true, cancel: () => this.res.destroy() };
+    const taken = allowanceFor(this.senderOf(), "response").tryTake(claim);
+    if (!taken) throw noMemory();
+    this.track(taken);
+  }
+
+  private track(release: Release): Release {
+    if (!this.releases) {
+      this.releases = [];
+      if (this.res.closed) queueMicrotask(() => this.end());
+      else this.res.once("close", () => this.end());
+    }
+    this.releases.push(release);
+    return release;
+  }
+
+  private end(): void {
+    const close = () => {
+      this.releaseAll();
+      this.releases = undefined;
+    };
+    if (this.work && !this.res.writableEnded) this.work.then(close, close);
+    else close();
+  }
+
+  releaseAll(): void {
+    for (const release of this.releases?.splice(0) ?? []) release();
+  }
+}
+
+function declaredBytes({ headers }: IncomingMessage): number {
+  return Number(headers["content-length"] ?? Number.POSITIVE_INFINITY);
+}
+
+function tooSlow(): CaskError {
+  return new CaskError("OVERLOADED", "the request arrived slowly, and others needed its memory: try again");
+}
+
+/** Must be called for each request of a public port. The requests of other ports are not charged. */
+export function openAccount(req: Request, res: ServerResponse, senderOf: () => Sender): void {
+  req[ACCOUNT] = new Account(req, res, senderOf);
+}
+
+/** Charges further claims of the request to the allowances of clients. */
+export function noteAuthenticated(req: Request): void {
+  if (req[ACCOUNT]) req[ACCOUNT].senderOf = () => "client";
+}
+
+/** Keeps the request's memory charged until `work` has ended, even if the client leaves earlier. */
+export function noteWork(req: Request, work: Promise<unknown>): void {
+  if (req[ACCOUNT]) req[ACCOUNT].work = work;
+}
+
+/**
+ * Waits for memory, and rejects with OVERLOADED if there is none in time. Returns undefined if the claim is free. A
+ * caller that goes on to read the body passes `cancelReading`, which is called if the client sends it too slowly.
+ */
+export function holdMemory(
+  req: Request,
+  use: Exclude<Use, "response">,
+  bytes: number,
+  cancelReading?: (error: CaskError) => void,
+): Promise<Release> | undefined {
+  return bytes <= USES[use].freeBytes ? undefined : req[ACCOUNT]?.hold(use, bytes, cancelReading);
+}
+
+/** Must be awaited before a listing with up to so many rows is read. */
+export function holdPage(req: Request, rowCount: number): Promise<Release> | undefined {
+  return holdMemory(req, "page", rowCount * ROW_BYTES);
+}
+
+/** For a request that goes on for a long time, under a limit of its own. */
+export function releaseMemory(req: Request): void {
+  req[ACCOUNT]?.releaseAll();
+}
+
+/** Must be called before the status of a rendered response is sent. Throws OVERLOADED if there is no room for it. */
+export function holdResponse(res: ServerResponse, bytes: number): void {
+  (res.req as Request)[ACCOUNT]?.holdResponse(bytes);
+}

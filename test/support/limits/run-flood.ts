@@ -1,0 +1,134 @@
+import { connect, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+import { KIB, MIB } from "../../../src/core/limits.ts";
+import { GRACE_MS } from "../../../src/core/memory/allowance.ts";
+import { BUCKETS } from "../aged/generator.ts";
+import { s3 } from "../aged/probe.ts";
+import type { Call } from "../aged/server.ts";
+import { PORTS } from "../machines/machine.ts";
+import type { Flood, Manner } from "./floods.ts";
+import { ALLOCATED_MAX_BYTES, type SmallServer } from "./small-server.ts";
+
+/** Clients that never finish stay for so long, which is enough to see the first of them canceled. */
+const STAY_MS = GRACE_MS + 1_000;
+const FINISH_TIMEOUT_MS = 600_000;
+
+/** It is too large to be free of charge. */
+const SMALL_OBJECT = "s".repeat(16 * KIB);
+
+export interface FloodResult {
+  readonly violations: string[];
+  /** One line for a report. */
+  readonly summary: string;
+}
+
+interface Raw {
+  readonly port: number;
+  readonly pieces: readonly Buffer[];
+}
+
+/** The server must stay up within its memory, and serve small signed requests all the time. */
+export async function runFlood(server: SmallServer, flood: Flood, clientCount: number): Promise<FloodResult[]> {
+  for (const bucket of [...Object.values(BUCKETS), "bystander"]) await server.send(s3(`PUT /${bucket}`));
+  const requestOf = await flood.requests(server);
+  const raws = new Map<Call | Buffer, Raw>();
+  const requests = Array.from({ length: clientCount * (flood.clientsFactor ?? 1) }, (_, client) => {
+    const request = requestOf(client);
+    const raw = raws.get(request) ?? rawOf(server, request, flood);
+    raws.set(request, raw);
+    return raw;
+  });
+  const results: FloodResult[] = [];
+  for (const manner of flood.manners) {
+    if (!server.machine.isRunning) await server.start();
+    results.push(await runOnce(server, flood, requests, manner));
+  }
+  return results;
+}
+
+async function runOnce(server: SmallServer, flood: Flood, requests: Raw[], manner: Manner): Promise<FloodResult> {
+  const title = `${flood.name} (${manner})`;
+  const statuses: Record<string, number> = {};
+  const sockets = new Set<Socket>();
+  let isOver = false;
+  let peakBytes = 0;
+  const sampling = setInterval(() => {
+    peakBytes = Math.max(peakBytes, server.allocatedBytes());
+  }, 20);
+
+  const client = async (raw: Raw) => {
+    do {
+      const status = await sendRaw(server, raw, manner, sockets);
+      if (!isOver) statuses[status] = (statuses[status] ?? 0) + 1;
+    } while (manner === "leave" && !isOver);
+  };
+  const clients = Promise.all(requests.map(client));
+  const lasting =
+    manner === "finish" ? Promise.race([clients, sleep(FINISH_TIMEOUT_MS, null, { ref: false })]) : sleep(STAY_MS);
+  void lasting.then(() => {
+    isOver = true;
+  });
+  const violations = new Set<string>();
+  let slowestMs = 0;
+  do {
+    const begunMs = performance.now();
+    const problem = await smallRequestProblem(server);
+    if (problem) violations.add(problem);
+    slowestMs = Math.max(slowestMs, performance.now() - begunMs);
+    await sleep(50);
+  } while (!isOver);
+  for (const socket of sockets) socket.resetAndDestroy();
+  await clients;
+  clearInterval(sampling);
+
+  const peak = `${Math.round(peakBytes / MIB)} MiB`;
+  if (!server.machine.isRunning)
+    violations.add(`the server ended: ${/FATAL.*/.exec(server.machine.log().slice(-9_000)) ?? "killed"}`);
+  if (peakBytes > ALLOCATED_MAX_BYTES) violations.add(`the server allocated ${peak}`);
+  if (statuses["500"]) violations.add("some clients got 500");
+  if (flood.succeeds && manner === "finish" && !statuses["200"]) violations.add("no request succeeded");
+  const sizeKib = Math.round((requests[0]?.pieces.at(-1)?.length ?? 0) / KIB);
+  return {
+    violations: [...violations].map((violation) => `${title}: ${violation}`),
+    summary: `${title}: ${requests.length} x ${sizeKib} KiB, ${peak}, a small PUT and GET in at most ${Math.round(slowestMs)} ms, ${JSON.stringify(statuses)}`,
+  };
+}
+
+async function smallRequestProblem({ machine }: SmallServer): Promise<string | undefined> {
+  const put = await machine.s3({ method: "PUT", path: "/bystander/object", body: SMALL_OBJECT });
+  if (put.status !== 200) return `a small PUT got ${put.status}`;
+  const get = await machine.s3({ method: "GET", path: "/bystander/object" });
+  return get.body === SMALL_OBJECT ? undefined : `a small GET got ${get.status}`;
+}
+
+function rawOf(server: SmallServer, request: Call | Buffer, { isAnonymous }: Flood): Raw {
+  if (Buffer.isBuffer(request)) return { port: PORTS.s3, pieces: [request] };
+  const { url, method, path, headers, body } = server.prepare(request);
+  const all = { ...headers, host: new URL(url).host, "content-length": Buffer.byteLength(body) };
+  const sent = Object.entries(all).filter(([name]) => !(isAnonymous && name === "authorization"));
+  const head = `${method} ${path} HTTP/1.1\r\n${sent.map(([name, value]) => `${name}: ${value}\r\n`).join("")}\r\n`;
+  const pieces = [Buffer.from(head), Buffer.from(body)].filter(({ length }) => length > 0);
+  return { port: Number(new URL(url).port), pieces };
+}
+
+/** Resolves with the status, or with "none" if the connection ends without one. */
+function sendRaw(server: SmallServer, { port, pieces }: Raw, manner: Manner, open: Set<Socket>): Promise<string> {
+  const { promise, resolve } = Promise.withResolvers<string>();
+  const socket = connect(port, server.machine.host);
+  open.add(socket);
+  socket.on("error", () => undefined);
+  socket.on("close", () => {
+    open.delete(socket);
+    resolve("none");
+  });
+  for (const piece of pieces.slice(0, -1)) socket.write(piece);
+  socket.write((pieces.at(-1) as Buffer).subarray(0, manner === "stall" ? -1 : undefined), () => {
+    if (manner === "leave") setTimeout(() => socket.destroyed || socket.resetAndDestroy(), 200);
+  });
+  if (manner === "ignore" || manner === "leave") return promise;
+  socket.once("data", (chunk: Buffer) => {
+    resolve(chunk.toString("latin1", 9, 12));
+    socket.resume();
+  });
+  return promise;
+}
