@@ -118,8 +118,7 @@ export const ELEMENT_MAX_CHARS = 256 * KIB;
 /** Like `parseXml`, for a document of any length. Each child of its root may have ELEMENT_MAX_CHARS. */
 export async function parseLongXml(given: string, root: string): Promise<ReturnType<typeof parseXml>> {
   if (given.length <= STEP_CHARS) return parseXml(given, root);
-  const text = plain(given);
-  const cuts = cutsOf(text);
+  const { steps, rest } = piecesOf(plain(given));
   const occurrences = new Map<string, unknown[]>();
   const add = (piece: string, rootOfPiece: string) => {
     for (const [name, value] of Object.entries(parsePiece(piece, rootOfPiece))) {
@@ -128,12 +127,11 @@ export async function parseLongXml(given: string, root: string): Promise<ReturnT
       occurrences.set(name, known);
     }
   };
-  for (let i = 1; i < cuts.length; i++) {
-    add(`<step>${text.slice(cuts[i - 1], cuts[i])}</step>`, "step");
+  for (const step of steps) {
+    add(`<step>${step}</step>`, "step");
     await turn();
   }
-  // What remains is the root element with its last children. This also checks the beginning and the end.
-  add(text.slice(0, cuts[0] ?? 0) + text.slice(cuts.at(-1) ?? 0), root);
+  add(rest, root);
   return Object.fromEntries([...occurrences].map(([name, values]) => [name, values.length === 1 ? values[0] : values]));
 }
 
@@ -143,22 +141,30 @@ function parsePiece(piece: string, root: string): ReturnType<typeof parseXml> {
 }
 
 /**
- * Returns where the content of the root element begins, followed by the ends of those of its children that complete a
- * step. `text` must be plain. If it is malformed, so is one of the pieces.
+ * Cuts a plain document between the children of its root, and drops the white space there. `rest` is the root element
+ * with its last children. If the document is malformed, so is one of the pieces.
  */
-function cutsOf(text: string): number[] {
-  const cuts: number[] = [];
+function piecesOf(text: string): { readonly steps: string[]; readonly rest: string } {
+  const steps: string[] = [];
+  let opening = "";
+  let step = "";
+  let taken = 0;
   let depth = 0;
   for (const { 0: tag, index } of text.matchAll(/<[^<>]*>/g)) {
     if (tag.startsWith("<?")) continue;
     if (tag.startsWith("</")) depth--;
     else if (!tag.endsWith("/>")) depth++;
     if (depth <= 0) break;
-    const end = index + tag.length;
-    const last = cuts.at(-1);
-    if (depth === 1 && (last === undefined || end - last >= STEP_CHARS)) cuts.push(end);
+    if (depth > 1) continue;
+    const piece = text.slice(taken, index + tag.length).trimStart();
+    taken = index + tag.length;
+    if (opening === "") opening = piece;
+    else step += piece;
+    if (step.length < STEP_CHARS) continue;
+    steps.push(step);
+    step = "";
   }
-  return cuts;
+  return { steps, rest: opening + step + text.slice(taken).trim() };
 }
 
 /** Returns the occurrences of an element that may be missing or repeated. */

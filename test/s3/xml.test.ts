@@ -1,4 +1,6 @@
-import { listOf, parseXml, parseLongXml, xmlOf } from "../../src/s3/xml.ts";
+import { XMLParser } from "fast-xml-parser";
+import { ELEMENT_MAX_CHARS, listOf, parseLongXml, parseXml, xmlOf } from "../../src/s3/xml.ts";
+import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { outcomeOf } from "../support/fakes/stub.ts";
 
 const keyOf = (i: number) => `key ${i} &lt;&#34;é${"x".repeat(i % 50)}`;
@@ -60,3 +62,34 @@ it.each(['<!DOCTYPE A [<!ENTITY e "x">]><A/>', "<A><![CDATA[</A>", `<A>${"<!--".
     expect(outcomeOf(() => parseXml(text, "A"))).toBe("400 MalformedXML");
   },
 );
+
+it("gives the parser each character about once, however much precedes the list", async () => {
+  const parse = jest.spyOn(XMLParser.prototype, "parse");
+  const text = `<Delete a="${"x".repeat(100_000)}">${"<Quiet>true</Quiet>".repeat(5_000)}${objects.join("")}</Delete>`;
+  expect((await parseLongXml(text, "Delete"))["Object"]).toHaveLength(objects.length);
+  const parsedChars = parse.mock.calls.reduce((sum, [piece]) => sum + piece.length, 0);
+  parse.mockRestore();
+  expect(parsedChars).toBeGreaterThanOrEqual(text.length);
+  expect(parsedChars).toBeLessThan(1.01 * text.length);
+});
+
+it("limits each child of the root, but not the white space between them", async () => {
+  const withText = (chars: number) => parseLongXml(`<A><B>${"x".repeat(chars)}</B></A>`, "A");
+  expect((await withText(ELEMENT_MAX_CHARS))["B"]).toHaveLength(ELEMENT_MAX_CHARS);
+  await expect(withText(2 * ELEMENT_MAX_CHARS)).rejects.toThrow(`at most ${ELEMENT_MAX_CHARS} characters`);
+  const blank = " ".repeat(2 * ELEMENT_MAX_CHARS);
+  expect(await parseLongXml(`<A>${blank}<B>1</B>${blank}</A>${blank}`, "A")).toMatchObject({ B: "1" });
+});
+
+it.each([1, 2, 3, 4, 5])("reads a random document in steps as it does at once (seed %i)", async (seed) => {
+  const random = new SeededRandom(seed);
+  const below = (bound: number) => Math.floor(random.next() * bound);
+  const element = (depth: number): string => {
+    const name = ["A", "Ab", "p:A", "Root"][below(4)];
+    if (below(8) === 0) return `<${name}/>`;
+    const children = Array.from({ length: depth === 0 ? 0 : below(4) }, () => element(depth - 1));
+    return `<${name} x="1">${children.join("") || "a &amp; b".repeat(below(40))}</${name}>`;
+  };
+  const text = `<?xml version="1.0"?><Root>${Array.from({ length: 200 }, () => element(2)).join("")}</Root>`;
+  expect(await parseLongXml(text, "Root")).toEqual(parseXml(text, "Root"));
+});

@@ -14,6 +14,9 @@ const STEP_COUNT = 500;
  */
 export const SCANNED_MAX_COUNT = 200_000;
 
+/** A row of the table has its key several times, so a page with long keys has fewer rows. */
+const PAGE_KEYS_MAX_CHARS = 500_000;
+
 /** Reads a part of one list. */
 export type ListPage = (part: Pick<ListQuery, "from" | "limit" | "budget">) => Promise<Listing>;
 
@@ -49,6 +52,7 @@ export async function pageByName(list: ListPage, limit: number, from: string): P
   for await (const step of stepsOf(list, limit, from)) {
     all.push(...entriesIn(step));
     last = step.next === null ? null : { name: step.last, rank: 0 };
+    if (fittingCount(all) < all.length) break;
   }
   return { entries: [...all.filter(({ object }) => !object), ...all.filter(({ object }) => object)], last };
 }
@@ -74,10 +78,22 @@ export async function sortedPage(
       .slice(0, limit + 1);
     isComplete = step.next === null;
   }
-  if (isComplete)
-    return { entries: first.slice(0, limit), last: first.length > limit ? (first[limit - 1] ?? null) : null };
+  if (isComplete) {
+    const entries = first.slice(0, Math.min(limit, fittingCount(first)));
+    return { entries, last: first.length > entries.length ? (entries.at(-1) ?? null) : null };
+  }
   const count = formatNumber(SCANNED_MAX_COUNT);
   throw new CaskError("TOO_LARGE", `more than ${count} entries can't be sorted: search for a prefix first`);
+}
+
+/** Returns how many of the first entries fit into a page. */
+function fittingCount(entries: readonly TableEntry[]): number {
+  let chars = 0;
+  for (const [count, { name }] of entries.entries()) {
+    chars += name.length;
+    if (chars > PAGE_KEYS_MAX_CHARS) return count;
+  }
+  return entries.length;
 }
 
 /** Returns an entry's sort value. Lower ranks come first, and object keys break ties. */

@@ -18,13 +18,21 @@ export interface Claim {
   cancel(): void;
 }
 
-/** Gives the memory back, or leaves the queue. Further calls have no effect. */
+/** Gives the memory back. Further calls have no effect. */
 export type Release = () => void;
 
 export interface Turn {
-  /** Rejects with OVERLOADED if the queue is full, if the wait is too long, or after `release`. */
-  readonly granted: Promise<void>;
-  readonly release: Release;
+  /** Rejects with OVERLOADED if the queue is full, if the wait is too long, or after `leave`. */
+  readonly granted: Promise<Release>;
+  /** Has no effect once the claim is granted. */
+  leave(): void;
+}
+
+export interface AllowanceOptions {
+  readonly maxBytes: () => number;
+  /** While this holds, claims are granted one at a time. */
+  readonly isShort: () => boolean;
+  readonly clock: Clock;
 }
 
 interface Holder {
@@ -33,11 +41,10 @@ interface Holder {
   readonly release: Release;
 }
 
-interface Waiter extends PromiseWithResolvers<void> {
+interface Waiter extends PromiseWithResolvers<Release> {
   readonly claim: Claim;
   readonly sinceMs: number;
   readonly heldBytes: number;
-  release?: Release;
 }
 
 /**
@@ -50,8 +57,7 @@ interface Waiter extends PromiseWithResolvers<void> {
  * one that is about to finish, and none would succeed.
  */
 export class Allowance {
-  private readonly maxBytes: () => number;
-  private readonly clock: Clock;
+  private readonly options: AllowanceOptions;
   private readonly holders = new InFlight<Holder>();
   private readonly waiters: Waiter[] = [];
   private usedBytes = 0;
@@ -59,9 +65,8 @@ export class Allowance {
   private waitingBytes = 0;
   private isWatching = false;
 
-  constructor(maxBytes: () => number, clock: Clock) {
-    this.maxBytes = maxBytes;
-    this.clock = clock;
+  constructor(options: AllowanceOptions) {
+    this.options = options;
   }
 
   /** Returns null if the caller must `wait`, or do without. */
@@ -73,23 +78,27 @@ export class Allowance {
 
   /** `heldBytes` is the memory that the request already has, and keeps while it waits. */
   wait(claim: Claim, heldBytes: number): Turn {
-    if (this.waitingBytes >= this.maxBytes()) return { granted: Promise.reject(noMemory()), release: () => undefined };
-    const waiter: Waiter = { ...Promise.withResolvers<void>(), claim, heldBytes, sinceMs: this.clock.nowMs() };
+    if (this.waitingBytes >= this.options.maxBytes())
+      return { granted: Promise.reject(noMemory()), leave: () => undefined };
+    const waiter: Waiter = {
+      ...Promise.withResolvers<Release>(),
+      claim,
+      heldBytes,
+      sinceMs: this.options.clock.nowMs(),
+    };
     this.waiters.push(waiter);
     this.waitingBytes += heldBytes;
     if (!this.isWatching) this.watch();
-    const release = () => {
-      if (waiter.release) waiter.release();
-      else this.refuse(waiter);
-    };
-    return { granted: waiter.promise, release };
+    return { granted: waiter.promise, leave: () => this.refuse(waiter) };
   }
 
   private isUsedUp(): boolean {
-    return this.usedBytes >= this.maxBytes();
+    const { maxBytes, isShort } = this.options;
+    return this.usedBytes >= maxBytes() || (this.usedBytes > 0 && isShort());
   }
 
-  private grant(claim: Claim): Release {
+  /** Charges memory that is already in use, even if the allowance is used up. */
+  grant(claim: Claim): Release {
     let isHeld = true;
     const release = () => {
       if (!isHeld) return;
@@ -98,14 +107,14 @@ export class Allowance {
       this.usedBytes -= claim.bytes;
       this.serveQueue();
     };
-    const remove = this.holders.add({ claim, release, sinceMs: this.clock.nowMs() });
+    const remove = this.holders.add({ claim, release, sinceMs: this.options.clock.nowMs() });
     this.usedBytes += claim.bytes;
     return release;
   }
 
   /** Begins with the largest holders, so that as few clients as possible lose their request. */
   private cancelSlow(): void {
-    const graceEndedMs = this.clock.nowMs() - GRACE_MS;
+    const graceEndedMs = this.options.clock.nowMs() - GRACE_MS;
     const slow = this.holders.items().filter(({ claim, sinceMs }) => sinceMs <= graceEndedMs && claim.waitsForClient());
     slow.sort((a, b) => b.claim.bytes - a.claim.bytes);
     for (const { claim, release } of slow) {
@@ -119,8 +128,7 @@ export class Allowance {
     while (this.waiters[0] && !this.isUsedUp()) {
       const waiter = this.waiters[0];
       this.leaveQueue(waiter);
-      waiter.release = this.grant(waiter.claim);
-      waiter.resolve();
+      waiter.resolve(this.grant(waiter.claim));
     }
   }
 
@@ -139,9 +147,10 @@ export class Allowance {
   private watch(): void {
     this.isWatching = this.waiters.length > 0;
     if (!this.isWatching) return;
-    this.clock.timer(LOOK_EVERY_MS, () => {
+    this.options.clock.timer(LOOK_EVERY_MS, () => {
+      this.serveQueue();
       if (this.waiters.length > 0) this.cancelSlow();
-      const overdueMs = this.clock.nowMs() - WAIT_MAX_MS;
+      const overdueMs = this.options.clock.nowMs() - WAIT_MAX_MS;
       while (this.waiters[0] && this.waiters[0].sinceMs <= overdueMs) this.refuse(this.waiters[0]);
       this.watch();
     });

@@ -61,6 +61,9 @@ export function sizesFor(budgetBytes: number, indexBytes = 0) {
     transferBytes,
     waitingUploadCount: Math.floor(transferBytes / WAITING_UPLOAD_BYTES),
 
+    /** The connections of all ports. Each may hold as much as a waiting upload before a handler sees its request. */
+    connectionCount: 1_024 + Math.floor(spareBytes / WAITING_UPLOAD_BYTES),
+
     /** The default of CASK_CACHE_BYTES. */
     blobCacheBytes: between(0, 64 * MIB),
     fingerprintCacheBytes: between(512 * KIB, 4 * MIB),

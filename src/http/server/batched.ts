@@ -1,5 +1,8 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 
+/** Each request may hold the first chunk of its body, and is charged for that only once its handler runs. */
+const BATCH_MAX_COUNT = 128;
+
 /**
  * Handles the requests of one turn of the event loop together, when all of them have been read. Each step then runs for
  * all requests in a row, from the CPU's caches. A single request does not wait.
@@ -11,6 +14,8 @@ export function batched(handler: RequestListener): RequestListener {
     for (const [request, response] of waiting.splice(0)) if (!request.socket.destroyed) handler(request, response);
   };
   return (request, response) => {
-    if (waiting.push([request, response]) === 1) setImmediate(handleAll);
+    const count = waiting.push([request, response]);
+    if (count === 1) setImmediate(handleAll);
+    else if (count === BATCH_MAX_COUNT) handleAll();
   };
 }

@@ -1,17 +1,26 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { memorySizes } from "../../core/memory/budget.ts";
+import { isStranger, unreadBytesOf } from "../transfer/request-memory.ts";
 
 /** A client that sends more requests than this without reading the responses is disconnected. */
 const PIPELINED_MAX_COUNT = 1_000;
 
-type Request = readonly [IncomingMessage, ServerResponse];
+interface Waiting {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly bytes: number;
+}
+
+/** What the waiting requests of all connections hold. Beyond its limit, a client that adds one is disconnected too. */
+let waitingBytes = 0;
 
 /** Handles pipelined requests one by one: node:http would buffer megabytes of responses. */
 export class PipelinedRequests {
   private readonly handler: RequestListener;
   /** Requests that wait for the current response of their connection. */
-  private readonly waiting = new WeakMap<Socket, Request[]>();
+  private readonly waiting = new WeakMap<Socket, Waiting[]>();
   private readonly current = new WeakMap<Duplex, ServerResponse>();
   /** How many bytes each connection had received when its last response was complete. */
   private readonly answeredBytes = new WeakMap<Socket, number>();
@@ -25,9 +34,19 @@ export class PipelinedRequests {
     const waiting = this.waiting.get(socket);
     if (!waiting) {
       this.waiting.set(socket, []);
-      this.begin(socket, [request, response]);
-    } else if (waiting.length < PIPELINED_MAX_COUNT) waiting.push([request, response]);
-    else socket.destroy();
+      this.begin(socket, request, response);
+    } else if (waiting.length < PIPELINED_MAX_COUNT && waitingBytes < memorySizes().requestBytes) {
+      const bytes = unreadBytesOf(request);
+      waiting.push({ request, response, bytes });
+      waitingBytes += bytes;
+    } else socket.destroy();
+  }
+
+  /** Whether closing the connection would cut a response, or the request of an authenticated client. */
+  isBusy(socket: Socket): boolean {
+    const request = this.current.get(socket)?.req;
+    if (!request) return socket.writableLength > 0;
+    return request.complete || !isStranger(request);
   }
 
   hasWaiting(socket: Socket): boolean {
@@ -46,7 +65,7 @@ export class PipelinedRequests {
     return isAnswered && this.answeredBytes.get(socket) === socket.bytesRead;
   }
 
-  private begin(socket: Socket, [request, response]: Request): void {
+  private begin(socket: Socket, request: IncomingMessage, response: ServerResponse): void {
     this.current.set(socket, response);
     response.once("close", () => this.next(socket));
     this.handler(request, response);
@@ -54,7 +73,10 @@ export class PipelinedRequests {
 
   private next(socket: Socket): void {
     this.current.delete(socket);
-    const next = socket.writable ? this.waiting.get(socket)?.shift() : undefined;
+    const waiting = this.waiting.get(socket) ?? [];
+    const leaving = waiting.splice(0, socket.writable ? 1 : waiting.length);
+    for (const { bytes } of leaving) waitingBytes -= bytes;
+    const next = socket.writable ? leaving[0] : undefined;
     if (!next) {
       this.waiting.delete(socket);
       this.answeredBytes.set(socket, socket.bytesRead);
@@ -63,6 +85,6 @@ export class PipelinedRequests {
     // Node.js resets the timeout only for a request that finds the connection idle. This one would inherit the stall
     // timeout of a download, which would cut it if it is a long poll.
     socket.setTimeout(0);
-    this.begin(socket, next);
+    this.begin(socket, next.request, next.response);
   }
 }

@@ -8,8 +8,11 @@ import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { CONNECTIONS_MAX_COUNT, STOP_TIMEOUT_MS } from "../../core/limits.ts";
 import type { Logger } from "../../core/log.ts";
+import { memorySizes } from "../../core/memory/budget.ts";
 import { FastPath, type FastPathOptions } from "../transfer/fast-path.ts";
+import { discardUnreadBody } from "../transfer/read-body.ts";
 import { Acceptors } from "./acceptors.ts";
+import { type Connection, Connections } from "./connections.ts";
 import { PipelinedRequests } from "./pipelining.ts";
 
 // An import would also load the WebSocket client of Node.js.
@@ -48,11 +51,19 @@ const STATUS_OF_PARSER_ERROR: Readonly<Record<string, string>> = {
   ERR_HTTP_REQUEST_TIMEOUT: "408 Request Timeout",
 };
 
+/** The accept queues fill unevenly, so spare connections are closed from this fraction of a port's limit on. */
+const CROWDED_FRACTION = 0.8;
+
+/** Like the memory itself, they are shared by the whole process. */
+const CONNECTIONS = new Connections();
+
 export class HttpServer {
   private readonly server: Server;
   private readonly options: ServerOptions;
   private readonly acceptors: Acceptors;
   private readonly sockets = new Set<Socket>();
+  /** The TLS connections by their addresses, which is all that their two sockets publicly have in common. */
+  private readonly byAddresses = new Map<string, Connection>();
   private readonly fastPath: FastPath | undefined;
   private readonly turns: PipelinedRequests;
   private stopping = false;
@@ -72,6 +83,7 @@ export class HttpServer {
     const handler: RequestListener = (request, response) => {
       request.url = originForm(request.url as string);
       if ("encrypted" in request.socket && !turns.hasWaiting(request.socket)) keepParsing(request.socket);
+      discardUnreadBody(request, response);
       this.fastPath?.begun(request, response);
       turns.handle(request, response);
     };
@@ -104,6 +116,29 @@ export class HttpServer {
         socket.once("close", () => this.sockets.delete(socket));
       });
     }
+    this.server.on("connection", (socket: Socket) => this.admit(socket, maxCount));
+    this.server.on("secureConnection", (socket: Socket) => {
+      const connection = this.byAddresses.get(addressesOf(socket));
+      if (connection) connection.socket = socket;
+    });
+  }
+
+  /** Closes the new connection if the memory budget has no room for it, and all others are busy. */
+  private admit(socket: Socket, maxCount: number): void {
+    const { connectionCount } = memorySizes();
+    const crowdedCount = Math.min(connectionCount, CROWDED_FRACTION * maxCount);
+    if (CONNECTIONS.count >= crowdedCount) CONNECTIONS.closeSpare(this.options.clock.nowMs());
+    if (CONNECTIONS.count >= connectionCount) {
+      this.reportDrop(maxCount, socket.remoteAddress);
+      socket.destroy();
+      return;
+    }
+    const connection: Connection = { socket, isBusy: () => this.turns.isBusy(connection.socket) };
+    CONNECTIONS.add(connection);
+    if (!this.options.tls) return;
+    const addresses = addressesOf(socket);
+    this.byAddresses.set(addresses, connection);
+    socket.once("close", () => this.byAddresses.delete(addresses));
   }
 
   /** Resolves with the port. Rejects with BAD_CONFIG. */
@@ -129,13 +164,14 @@ export class HttpServer {
     const { clock, log, portSetting = "CASK_PORT" } = this.options;
     if (clock.nowMs() - this.dropReportedMs < REPORT_DROPS_EVERY_MS) return;
     this.dropReportedMs = clock.nowMs();
-    const advice =
-      maxCount < CONNECTIONS_MAX_COUNT
-        ? "raise the limit of open files (ulimit -n, or LimitNOFILE= of systemd)"
-        : "spread the clients over more nodes";
+    const { connectionCount } = memorySizes();
+    let advice = "spread the clients over more nodes";
+    if (maxCount < CONNECTIONS_MAX_COUNT)
+      advice = "raise the limit of open files (ulimit -n, or LimitNOFILE= of systemd)";
+    if (connectionCount < maxCount) advice = "give the node more memory (CASK_MEMORY)";
     log.warn(
       { from },
-      `new connections are dropped, because the port of ${portSetting} is at its limit of about ${maxCount} connections. ` +
+      `new connections are dropped, because the port of ${portSetting} is at its limit of about ${Math.min(maxCount, connectionCount)} connections. ` +
         `Look for a client that leaves its connections open, or ${advice}`,
     );
   }
@@ -202,6 +238,10 @@ function keepParsing(socket: Socket & { _paused?: boolean }): void {
   if (!socket._paused) return;
   socket._paused = false;
   socket.resume();
+}
+
+function addressesOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }
 
 /** Clients that were configured for a proxy send the whole URL (RFC 9112, section 3.2.2). */

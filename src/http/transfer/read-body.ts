@@ -1,8 +1,8 @@
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { finished } from "node:stream";
 import type { Clock } from "../../core/async/clock.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
-import { SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import { KIB, SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
 import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import { decodeDocument } from "../../core/text.ts";
@@ -71,7 +71,12 @@ async function readCharged(
   const holding = holdMemory(req, use, expectedBytes, (error) => receiving?.cancel(error));
   if (holding) await holding;
   receiving = receive(req, maxBytes, options, (chunk) => void chunks.push(chunk));
-  await receiving.done;
+  try {
+    await receiving.done;
+  } catch (error) {
+    for (const chunk of chunks) freeAlone(chunk);
+    throw error;
+  }
   return joined(chunks);
 }
 
@@ -138,6 +143,24 @@ function receive(
   return { done: promise, cancel: end };
 }
 
+/** The garbage of a shorter body is no larger than that of its request. */
+const DISCARDED_MIN_BYTES = 16 * KIB;
+
+/**
+ * Frees whatever is unread of a body once its response has ended. Node.js would read that too, but leave it to the
+ * garbage collector. Many refused uploads then fill a small container within one turn of the event loop, and malloc
+ * keeps that memory.
+ */
+export function discardUnreadBody(req: IncomingMessage, res: ServerResponse): void {
+  if (!req.headers["transfer-encoding"] && (contentLength(req) ?? 0) < DISCARDED_MIN_BYTES) return;
+  res.once("prefinish", () => {
+    if (req.readableEnded || req.listenerCount("data") > 0) return;
+    req.on("data", freeAlone).resume();
+    // Node.js takes the body over unless somebody has asked for more of it.
+    while (req.read() !== null);
+  });
+}
+
 function joined(parts: readonly Buffer[]): Buffer {
   if (parts.length === 1) return parts[0] as Buffer;
   const whole = Buffer.concat(parts);
@@ -188,6 +211,7 @@ export async function* receivedChunks(
     }
   } finally {
     detach();
+    for (const chunk of queue) freeAlone(chunk);
     req.off("data", onData).pause(); // the rest of a refused upload is discarded after the response
   }
 }

@@ -2,12 +2,15 @@
  * Charges what a request holds to the memory budget, until its response has been sent and its work has ended. Large
  * uploads and downloads are charged in `core/memory/transfers.ts` instead. Decision 126 has the reasons.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
-import { KIB } from "../../core/limits.ts";
+import { KIB, MIB } from "../../core/limits.ts";
 import { Allowance, type Claim, noMemory, type Release } from "../../core/memory/allowance.ts";
 import { memorySizes, WAITING_UPLOAD_BYTES } from "../../core/memory/budget.ts";
+import { containerRoomBytes } from "../../core/memory/container.ts";
+import { MEASURE_EVERY_MS } from "../../core/memory/transfers.ts";
 
 /** A stranger has not been authenticated, or not yet. On a server without access keys, everybody is a client. */
 export type Sender = "client" | "stranger" | "node";
@@ -31,7 +34,7 @@ const USES = {
   document: { freeBytes: 64 * KIB },
   /** The rows of a listing, while they are collected. */
   page: { freeBytes: 64 * KIB },
-  /** A rendered response, until the client has read it. */
+  /** Any other rendered response, until the client has read it. */
   response: { freeBytes: 64 * KIB },
 } as const;
 
@@ -40,7 +43,7 @@ type Use = keyof typeof USES;
 /** A row of a listing with a key of usual length, and its part of the response. */
 const ROW_BYTES = 2 * KIB;
 
-/** The objects of a request and its response, with usual headers. */
+/** The objects of a request and its response. */
 const REQUEST_BYTES = 8 * KIB;
 
 const clock = new SystemClock();
@@ -51,9 +54,29 @@ const allowances = new Map<`${Sender} ${Use}`, Allowance>();
 function allowanceFor(sender: Sender, use: Use): Allowance {
   const known = allowances.get(`${sender} ${use}`);
   if (known) return known;
-  const allowance = new Allowance(() => FRACTIONS[sender] * memorySizes().requestBytes, clock);
+  const allowance = new Allowance({
+    maxBytes: () => FRACTIONS[sender] * memorySizes().requestBytes,
+    isShort: isEstimate(use) ? isContainerShort : () => false,
+    clock,
+  });
   allowances.set(`${sender} ${use}`, allowance);
   return allowance;
+}
+
+/** What a page or a document really takes depends on its content, and may be several times its claim. */
+function isEstimate(use: Use): boolean {
+  return use === "document" || use === "page";
+}
+
+/** With less free memory than this, the container could not absorb a wrong estimate of several claims. */
+const SHORT_BELOW_BYTES = 64 * MIB;
+
+let measured = { atMs: Number.NEGATIVE_INFINITY, isShort: false };
+
+function isContainerShort(): boolean {
+  const atMs = clock.nowMs();
+  if (atMs >= measured.atMs + MEASURE_EVERY_MS) measured = { atMs, isShort: containerRoomBytes() < SHORT_BELOW_BYTES };
+  return measured.isShort;
 }
 
 const ACCOUNT = Symbol("account");
@@ -72,6 +95,7 @@ class Account {
   private readonly req: IncomingMessage;
   private readonly res: ServerResponse;
   private releases: Release[] | undefined;
+  private workAllowance: Allowance | undefined;
 
   constructor(req: IncomingMessage, res: ServerResponse, senderOf: () => Sender) {
     this.req = req;
@@ -82,6 +106,7 @@ class Account {
   /** Resolves with the function that releases the memory early. */
   async hold(use: Use, bytes: number, cancelReading?: (error: CaskError) => void): Promise<Release> {
     const { req, res } = this;
+    if (res.closed) throw new CaskError("BAD_REQUEST", "the client closed the connection");
     const isReading = () => cancelReading !== undefined && !req.complete;
     const claim: Claim = {
       bytes,
@@ -89,22 +114,27 @@ class Account {
       cancel: () => (res.headersSent ? res.destroy() : cancelReading?.(tooSlow())),
     };
     const allowance = allowanceFor(this.senderOf(), use);
+    if (isEstimate(use)) this.workAllowance = allowance;
     const taken = allowance.tryTake(claim);
     if (taken) return this.track(taken);
-    // Node.js reads the beginning of a body before anybody asks for it.
-    const heldBytes = REQUEST_BYTES + (cancelReading ? Math.min(declaredBytes(req), WAITING_UPLOAD_BYTES) : 0);
-    const { granted, release } = allowance.wait(claim, heldBytes);
-    this.track(release);
-    await granted;
-    return release;
+    const { granted, leave } = allowance.wait(claim, unreadBytesOf(req));
+    res.once("close", leave);
+    return this.track(await granted);
   }
 
-  /** The response replaces all that the request has held. It can't wait, because its memory is already in use. */
+  /**
+   * The response replaces all that the request has held. It can't wait, because its memory is already in use. So a
+   * request that has had its turn for a page or a document keeps that turn, and the next ones wait before they do any
+   * work. Any other request is refused if there is no room.
+   */
   holdResponse(bytes: number): void {
-    this.releaseAll();
-    if (bytes <= USES.response.freeBytes) return;
+    if (bytes <= USES.response.freeBytes) {
+      this.releaseAll();
+      return;
+    }
     const claim: Claim = { bytes, waitsForClient: () => true, cancel: () => this.res.destroy() };
-    const taken = allowanceFor(this.senderOf(), "response").tryTake(claim);
+    const taken = this.workAllowance?.grant(claim) ?? allowanceFor(this.senderOf(), "response").tryTake(claim);
+    this.releaseAll();
     if (!taken) throw noMemory();
     this.track(taken);
   }
@@ -133,8 +163,13 @@ class Account {
   }
 }
 
-function declaredBytes({ headers }: IncomingMessage): number {
-  return Number(headers["content-length"] ?? Number.POSITIVE_INFINITY);
+/** What a request holds while it waits. Node.js reads the beginning of a body before anybody asks for it. */
+export function unreadBytesOf({ url = "", rawHeaders, headers, readableEnded }: IncomingMessage): number {
+  const headChars = rawHeaders.reduce((sum, text) => sum + text.length, url.length);
+  const declaredBytes = headers["transfer-encoding"]
+    ? Number.POSITIVE_INFINITY
+    : Number(headers["content-length"] ?? 0);
+  return REQUEST_BYTES + headChars + (readableEnded ? 0 : Math.min(declaredBytes, WAITING_UPLOAD_BYTES));
 }
 
 function tooSlow(): CaskError {
@@ -149,6 +184,11 @@ export function openAccount(req: Request, res: ServerResponse, senderOf: () => S
 /** Charges further claims of the request to the allowances of clients. */
 export function noteAuthenticated(req: Request): void {
   if (req[ACCOUNT]) req[ACCOUNT].senderOf = () => "client";
+}
+
+/** That includes a request which no handler has seen yet. */
+export function isStranger(req: Request): boolean {
+  return (req[ACCOUNT]?.senderOf() ?? "stranger") === "stranger";
 }
 
 /** Keeps the request's memory charged until `work` has ended, even if the client leaves earlier. */

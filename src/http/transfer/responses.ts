@@ -149,6 +149,8 @@ export function sendJson(res: ServerResponse, status: number, value: unknown): v
   sendDocument(res, status, { "content-type": "application/json; charset=utf-8" }, body);
 }
 
+const LONG_TEXT_BYTES = 2 ** 16;
+
 /** Sends a rendered response. Throws OVERLOADED if it is large, and too many others wait for their clients. */
 export function sendDocument(
   res: ServerResponse,
@@ -158,7 +160,9 @@ export function sendDocument(
 ): void {
   const sizeBytes = Buffer.byteLength(body);
   holdResponse(res, sizeBytes);
-  res.writeHead(status, { ...headers, "content-length": sizeBytes }).end(body);
+  // A socket keeps a string beside its encoded copy for as long as the client takes.
+  const sent = typeof body === "string" && sizeBytes > LONG_TEXT_BYTES ? Buffer.from(body) : body;
+  res.writeHead(status, { ...headers, "content-length": sizeBytes }).end(sent);
 }
 
 /**

@@ -7,7 +7,7 @@ import { gunzip } from "node:zlib";
 import { putAs } from "../../access/add-only.ts";
 import { verdictOf } from "../../access/caller.ts";
 import { messageOf, systemCode } from "../../core/errors.ts";
-import { MIB } from "../../core/limits.ts";
+import { KIB, MIB } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { assertRoomFor, containerRoomBytes, noRoomFor } from "../../core/memory/container.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
@@ -84,8 +84,10 @@ async function decompressed(bytes: Buffer): Promise<Buffer> {
   const start = bytes.toString("hex", 0, 6);
   if (OTHER_COMPRESSION.test(start)) throw notImplemented("this compression of a snowball archive: use gzip, or none");
   if (!start.startsWith("1f8b")) return bytes;
-  const maxOutputLength = Math.max(1, Math.min(ARCHIVE_MAX_BYTES, Math.floor(containerRoomBytes() / 2)));
-  return promisify(gunzip)(bytes, { maxOutputLength }).catch((error: unknown) => {
+  const maxOutputLength = Math.max(1, Math.min(ARCHIVE_MAX_BYTES, Math.floor(containerRoomBytes())));
+  // With several chunks, the archive would be in memory twice while they are joined.
+  const chunkSize = maxOutputLength + KIB;
+  return promisify(gunzip)(bytes, { maxOutputLength, chunkSize }).catch((error: unknown) => {
     const isTooLong = error instanceof RangeError || systemCode(error) === "ERR_BUFFER_TOO_LARGE";
     if (!isTooLong) throw invalidArchive(messageOf(error));
     throw maxOutputLength < ARCHIVE_MAX_BYTES ? noRoomFor(LARGE_ARCHIVE) : tooLarge();

@@ -74,7 +74,7 @@ test("disconnects a client that sends over a thousand requests without reading a
 test("a thousand requests may wait for the current response", () => {
   const requests = new PipelinedRequests(() => undefined);
   const socket = { destroy: jest.fn() };
-  const arrive = () => requests.handle(stub({ socket }), stub({ once: () => undefined }));
+  const arrive = () => requests.handle(stub({ socket, headers: {}, rawHeaders: [] }), stub({ once: () => undefined }));
   for (let i = 0; i <= 1_000; i++) arrive();
   expect(socket.destroy).not.toHaveBeenCalled();
   arrive();

@@ -157,15 +157,6 @@ test("rejects a body that was aborted before it was read", async () => {
   expect(clock.pendingTimers).toBe(0);
 });
 
-test("rejects the slowest body when all bodies together need too much memory", async () => {
-  const part = Buffer.alloc(16 * 2 ** 20); // sent several times
-  const bodyOf = (count: number) =>
-    Readable.from(Array(count).fill(part), { objectMode: false }) as unknown as IncomingMessage;
-  const timing = { readTimeoutMs: TIMEOUT_MS, clock };
-  expect(await readChunks(bodyOf(8), Number.POSITIVE_INFINITY, timing)).toHaveLength(8);
-  await expect(readChunks(bodyOf(9), Number.POSITIVE_INFINITY, timing)).rejects.toMatchObject({ code: "OVERLOADED" });
-});
-
 test("the time limit for a chunk runs only while the node waits for it", async () => {
   const body = new PassThrough();
   const chunks = receivedChunks(stub(body), { readTimeoutMs: TIMEOUT_MS, clock });
@@ -196,10 +187,10 @@ test("a stream of chunks that breaks leaves no timer", async () => {
   expect(clock.pendingTimers).toBe(0);
 });
 
-test("bodies have 128 MiB together, and one that was rejected leaves no listeners", async () => {
-  const body = Readable.from([...Array(128).fill(Buffer.alloc(2 ** 20)), Buffer.alloc(1)]);
-  await expect(readChunks(stub(body), 2 ** 30, { readTimeoutMs: TIMEOUT_MS, clock })).rejects.toMatchObject({
-    code: "OVERLOADED",
+test("a body that was rejected leaves no listeners", async () => {
+  const body = Readable.from([Buffer.alloc(10), Buffer.alloc(1)]);
+  await expect(readChunks(stub(body), 10, { readTimeoutMs: TIMEOUT_MS, clock })).rejects.toMatchObject({
+    code: "TOO_LARGE",
   });
   expect(body.listenerCount("data")).toBe(0);
 });

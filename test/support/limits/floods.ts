@@ -31,6 +31,8 @@ export interface Flood {
   readonly isAnonymous?: boolean;
   /** A multiple of the usual number of clients. */
   readonly clientsFactor?: number;
+  /** The clients compete with small uploads, so only a tiny one is sure to be served. */
+  readonly takesSmallUploads?: boolean;
   /** Some of the requests must succeed if they are finished. */
   readonly succeeds?: boolean;
 }
@@ -142,7 +144,7 @@ async function fillPage(server: SmallServer): Promise<void> {
   if ((await server.send(s3("HEAD /listed"))).status === 200) return;
   await server.demand(s3("PUT /listed"));
   const headers = { "x-amz-meta-note": "n".repeat(1_900) };
-  await inParallel(1_000, (i) => server.demand(s3(`PUT /listed/${LONG_PREFIX}${i}`, { headers })));
+  await inParallel(2_000, (i) => server.demand(s3(`PUT /listed/${LONG_PREFIX}${i}`, { headers })));
 }
 
 function listing(call: Call): Flood {
@@ -151,7 +153,7 @@ function listing(call: Call): Flood {
     return () => call;
   };
   return {
-    name: `a page of ${call.api} ${call.line}`,
+    name: `a page of ${call.api} ${call.line.replace(LONG_PREFIX, "…")}`,
     manners: ["finish", "ignore", "leave"],
     requests,
     succeeds: true,
@@ -171,6 +173,11 @@ export const COSTLY_FLOODS: readonly Flood[] = [
   same("operations of strangers", http("POST /drain/", { body: DENSE_JSON }), STRANGERS),
   same("STS requests of strangers", s3("POST /", form("", { Action: "a".repeat(65_000) })), STRANGERS),
   same("headers of strangers", Buffer.from(LONG_HEAD), { clientsFactor: 45, manners: ["stall"] }),
+  same(
+    "short bodies of strangers",
+    http("POST /login/", { body: "name=x", headers: { "x-filler": "f".repeat(15_000) } }),
+    { isAnonymous: true, clientsFactor: 45, manners: ["stall"] },
+  ),
   same("pipelined requests", Buffer.from(`GET /${"k".repeat(15_000)} HTTP/1.1\r\nhost: x\r\n\r\n`.repeat(999)), {
     manners: ["ignore"],
   }),
@@ -182,6 +189,7 @@ export const COSTLY_FLOODS: readonly Flood[] = [
   same("small uploads", s3(`PUT ${BUCKET}/small`, { body: Buffer.alloc(64 * KIB) }), {
     ...SUCCEEDS,
     clientsFactor: 10,
+    takesSmallUploads: true,
   }),
   same("medium uploads", s3(`PUT ${BUCKET}/medium`, { body: Buffer.alloc(MIB) }), SUCCEEDS),
   same("medium forms", http("POST /", formOf(0, 1_000_000)), SUCCEEDS),

@@ -72,7 +72,7 @@ async function runOnce(server: SmallServer, flood: Flood, requests: Raw[], manne
   let slowestMs = 0;
   do {
     const begunMs = performance.now();
-    const problem = await smallRequestProblem(server);
+    const problem = await smallRequestProblem(server, flood.takesSmallUploads ? "tiny" : SMALL_OBJECT);
     if (problem) violations.add(problem);
     slowestMs = Math.max(slowestMs, performance.now() - begunMs);
     await sleep(50);
@@ -94,11 +94,11 @@ async function runOnce(server: SmallServer, flood: Flood, requests: Raw[], manne
   };
 }
 
-async function smallRequestProblem({ machine }: SmallServer): Promise<string | undefined> {
-  const put = await machine.s3({ method: "PUT", path: "/bystander/object", body: SMALL_OBJECT });
+async function smallRequestProblem({ machine }: SmallServer, body: string): Promise<string | undefined> {
+  const put = await machine.s3({ method: "PUT", path: "/bystander/object", body });
   if (put.status !== 200) return `a small PUT got ${put.status}`;
   const get = await machine.s3({ method: "GET", path: "/bystander/object" });
-  return get.body === SMALL_OBJECT ? undefined : `a small GET got ${get.status}`;
+  return get.body === body ? undefined : `a small GET got ${get.status}`;
 }
 
 function rawOf(server: SmallServer, request: Call | Buffer, { isAnonymous }: Flood): Raw {

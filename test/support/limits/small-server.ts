@@ -36,7 +36,8 @@ export class SmallServer {
     const { machine } = this;
     machine.start(alone(machine));
     const answers = async () => (await machine.s3({ method: "GET", path: "/" })).status === 200;
-    await until("the server answers", async () => !machine.isRunning || (await answers()), 90_000);
+    const hasStarted = async () => !machine.isRunning || (await answers());
+    await until("the server answers", hasStarted, 90_000).catch(() => machine.kill());
     if (!machine.isRunning) throw new Error(`the server did not start: ${machine.log().slice(-2_000)}`);
     this.clusterSecret = readFileSync(join(machine.mountPoint(1), "data/.cask/cluster-secret"), "utf8").trim();
   }

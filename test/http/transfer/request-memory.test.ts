@@ -1,0 +1,95 @@
+import { once } from "node:events";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { type AddressInfo, connect, type Socket } from "node:net";
+import { SystemClock } from "../../../src/core/async/clock.ts";
+import { MIB } from "../../../src/core/limits.ts";
+import { memorySizes, SMALLEST_BYTES, setBudget } from "../../../src/core/memory/budget.ts";
+import { readDocument } from "../../../src/http/transfer/read-body.ts";
+import { holdMemory, holdPage, noteWork, openAccount, type Sender } from "../../../src/http/transfer/request-memory.ts";
+import { sendDocument } from "../../../src/http/transfer/responses.ts";
+import { isPending } from "../../support/fakes/stub.ts";
+
+let server: Server;
+
+beforeEach(async () => {
+  setBudget(SMALLEST_BYTES);
+  server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+});
+
+afterEach(async () => {
+  server.closeAllConnections();
+  await new Promise((resolve) => server.close(resolve));
+  setBudget(Number.POSITIVE_INFINITY);
+});
+
+/** Its client reads nothing. */
+async function request(sender: Sender, body = "") {
+  const client: Socket = connect((server.address() as AddressInfo).port, "127.0.0.1").on("error", () => undefined);
+  client.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
+  const [req, res] = (await once(server, "request")) as [IncomingMessage, ServerResponse];
+  openAccount(req, res, () => sender);
+  return { client, req, res };
+}
+
+/** Returns the wait of another request for the same allowance. */
+async function rival(use: "document" | "page", sender: Sender = "client") {
+  const granted = holdMemory((await request(sender)).req, use, MIB) as Promise<unknown>;
+  granted.catch(() => undefined);
+  return { granted };
+}
+
+test("a document is charged until its response, long after it has arrived", async () => {
+  const { req, res } = await request("client", "x".repeat(MIB));
+  await readDocument(req, MIB, { readTimeoutMs: 60_000, clock: new SystemClock() });
+  const { granted } = await rival("document");
+  expect(await isPending(granted)).toBe(true);
+  res.end();
+  await granted;
+});
+
+test("work stays charged after its client has left", async () => {
+  const { client, req, res } = await request("client");
+  const work = Promise.withResolvers<void>();
+  noteWork(req, work.promise);
+  await holdMemory(req, "page", memorySizes().requestBytes);
+  const { granted } = await rival("page");
+  client.resetAndDestroy();
+  await once(res, "close");
+  expect(await isPending(granted)).toBe(true);
+  work.resolve();
+  await granted;
+});
+
+test("a request whose client leaves stops waiting", async () => {
+  await holdMemory((await request("client")).req, "page", memorySizes().requestBytes);
+  const { client, req } = await request("client");
+  const waiting = holdPage(req, 1_000);
+  client.resetAndDestroy();
+  await expect(waiting).rejects.toMatchObject({ code: "OVERLOADED" });
+});
+
+test("strangers have a quarter of an allowance, and delay neither clients nor other uses", async () => {
+  await holdMemory((await request("stranger")).req, "page", memorySizes().requestBytes / 4);
+  expect(await isPending((await rival("page", "stranger")).granted)).toBe(true);
+  expect(await isPending((await rival("page", "client")).granted)).toBe(false);
+  expect(await isPending((await rival("document", "stranger")).granted)).toBe(false);
+});
+
+test("a large response is refused while others are unread, but a small one and a listing are not", async () => {
+  const large = Buffer.alloc(64 * MIB);
+  const first = await request("client");
+  const second = await request("client");
+  const small = await request("client");
+  const listing = await request("client");
+  await holdPage(listing.req, 1_000);
+  sendDocument(first.res, 200, {}, large);
+  expect(() => sendDocument(second.res, 200, {}, large)).toThrow("this node has no memory");
+  expect(second.res.headersSent).toBe(false);
+  sendDocument(small.res, 200, {}, "text");
+  sendDocument(listing.res, 200, {}, large);
+  const { granted } = await rival("page");
+  expect(await isPending(granted)).toBe(true);
+  listing.client.resume();
+  await granted;
+});
