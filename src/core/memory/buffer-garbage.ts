@@ -23,6 +23,16 @@ export function processHeap(): Heap {
   };
 }
 
+let collectNow: (() => void) | undefined;
+
+/**
+ * Makes the check of `limitBufferGarbage` at once, if this process has one. Its timer can't fire while the event loop
+ * reads from hundreds of sockets.
+ */
+export function checkBufferGarbage(): void {
+  collectNow?.();
+}
+
 /**
  * Collects garbage whenever buffers have grown by `maxBytes`, until the process ends. V8 itself lets them grow by 64
  * MiB under any limit, and malloc seldom returns that memory. A full collection follows only if a quick one has not
@@ -31,7 +41,7 @@ export function processHeap(): Heap {
 export function limitBufferGarbage(heap: Heap, maxBytes: number, clock: Clock): void {
   let lastBytes = heap.bufferBytes();
   let leastBytes = lastBytes;
-  const check = () => {
+  const collectIfNeeded = () => {
     const bytes = heap.bufferBytes();
     leastBytes = Math.min(leastBytes, bytes);
     if (bytes > leastBytes + maxBytes) {
@@ -44,6 +54,11 @@ export function limitBufferGarbage(heap: Heap, maxBytes: number, clock: Clock): 
         leastBytes = heap.bufferBytes();
       }
     }
+    return bytes;
+  };
+  collectNow = collectIfNeeded;
+  const check = () => {
+    const bytes = collectIfNeeded();
     clock.timer(Math.abs(bytes - lastBytes) > IDLE_MAX_BYTES ? BUSY_CHECK_MS : IDLE_CHECK_MS, check);
     lastBytes = bytes;
   };

@@ -3,6 +3,7 @@ import { finished } from "node:stream";
 import type { Clock } from "../../core/async/clock.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
 import { KIB, SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import { checkBufferGarbage } from "../../core/memory/buffer-garbage.ts";
 import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import { decodeDocument } from "../../core/text.ts";
@@ -155,6 +156,7 @@ export function discardUnreadBody(req: IncomingMessage, res: ServerResponse): vo
   if (!req.headers["transfer-encoding"] && (contentLength(req) ?? 0) < DISCARDED_MIN_BYTES) return;
   res.once("prefinish", () => {
     if (req.readableEnded || req.listenerCount("data") > 0) return;
+    checkBufferGarbage(); // for the chunks that a parser has already taken
     req.on("data", freeAlone).resume();
     // Node.js takes the body over unless somebody has asked for more of it.
     while (req.read() !== null);

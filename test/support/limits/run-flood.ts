@@ -11,6 +11,7 @@ import { ALLOCATED_MAX_BYTES, type SmallServer } from "./small-server.ts";
 
 /** Clients that never finish stay for so long, which is enough to see the first of them canceled. */
 const STAY_MS = GRACE_MS + 1_000;
+const AT_ONCE_MAX_COUNT = 600;
 const FINISH_TIMEOUT_MS = 600_000;
 
 /** It is too large to be free of charge. */
@@ -56,7 +57,10 @@ async function runOnce(server: SmallServer, flood: Flood, requests: Raw[], manne
     peakBytes = Math.max(peakBytes, server.allocatedBytes());
   }, 20);
 
-  const client = async (raw: Raw) => {
+  const client = async (raw: Raw, index: number) => {
+    // Thousands at once would keep this process from sending the small requests.
+    if (index >= AT_ONCE_MAX_COUNT) await sleep((index - AT_ONCE_MAX_COUNT) / 4);
+    if (isOver) return;
     do {
       const status = await sendRaw(server, raw, manner, sockets);
       if (!isOver) statuses[status] = (statuses[status] ?? 0) + 1;
