@@ -26,6 +26,7 @@ import type { ObjectLocation } from "../peer/metadata-protocol.ts";
 import { DeletedBuckets, withRestrictionsOf } from "./deleted-buckets.ts";
 import { ImplicitBuckets } from "./implicit-buckets.ts";
 import { MinioOrigin } from "./minio-origin.ts";
+import { PartTotals } from "./part-totals.ts";
 import { TTL_MAX_SECONDS } from "./setting-values.ts";
 import { type BucketSettings, blocksPublicAcls, DEFAULTS, statementsInEffect } from "./settings.ts";
 import {
@@ -63,6 +64,7 @@ export class Buckets {
   readonly minioOrigin: MinioOrigin;
   private readonly metastore: MetadataStore;
   private readonly implicit: ImplicitBuckets;
+  private readonly partTotals: PartTotals;
   private readonly stored: (bucket: string) => StoredSettings;
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
   private readonly mutex = new KeyedMutex();
@@ -71,6 +73,7 @@ export class Buckets {
     this.metastore = metastore;
     this.deleted = new DeletedBuckets(metastore);
     this.implicit = new ImplicitBuckets(metastore, this.deleted);
+    this.partTotals = new PartTotals(metastore);
     this.minioOrigin = new MinioOrigin(metastore);
     this.stored = metastore.records.cached((bucket) => {
       // Most of these records are absent, and beginning a transaction would cost more than each lookup.
@@ -255,6 +258,9 @@ export class Buckets {
       this.checkRoom({ bucket, name }, sizeBytes, 0);
       return;
     }
+    const fitsBeside = (partBytes: number) => this.quotaProblem(upload, partBytes + sizeBytes, 0) === null;
+    if (this.partTotals.satisfies(upload.bucket, fitsBeside)) return;
+    // The part may still fit, because it replaces another one, or its upload replaces a larger object.
     const unfinished = table.unfinishedBytes(upload.bucket, name);
     const ownBytes = unfinished.get(upload.name) ?? 0;
     const reservedBytes = [...unfinished.values()].reduce((sum, bytes) => sum + bytes, -ownBytes);
@@ -262,19 +268,21 @@ export class Buckets {
   }
 
   /** Checks the quota. `reservedBytes` is the size of incomplete multipart uploads to other keys. */
-  private checkRoom({ bucket, name }: ObjectLocation, sizeBytes: number, reservedBytes: number): void {
+  private checkRoom(location: ObjectLocation, sizeBytes: number, reservedBytes: number): void {
+    const problem = this.quotaProblem(location, sizeBytes, reservedBytes);
+    if (problem !== null) throw new CaskError("QUOTA_EXCEEDED", problem);
+  }
+
+  private quotaProblem({ bucket, name }: ObjectLocation, sizeBytes: number, reservedBytes: number): string | null {
     this.assertIntact(bucket);
     const { quotaBytes } = this.stored(bucket);
-    if (quotaBytes === null) return;
+    if (quotaBytes === null) return null;
     const used = this.metastore.table.totalsOf(bucket);
     const usedBytes = used.bytes + (used.old?.bytes ?? 0) + reservedBytes;
     const replaced = isVersioned(this.stored(bucket)) ? null : this.metastore.table.nullVersion(bucket, name);
     const addedBytes = sizeBytes - (replaced?.kind === "object" ? Math.max(0, replaced.sizeBytes) : 0);
-    if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return;
-    throw new CaskError(
-      "QUOTA_EXCEEDED",
-      `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete objects, abort unfinished uploads, or raise its quota_bytes`,
-    );
+    if (addedBytes <= 0 || usedBytes + addedBytes <= quotaBytes) return null;
+    return `${bucket} uses ${usedBytes} of ${quotaBytes} bytes, and has no room for ${addedBytes} more: delete objects, abort unfinished uploads, or raise its quota_bytes`;
   }
 
   /** Counts the versions of all buckets that await garbage collection. It scans an index of them. */

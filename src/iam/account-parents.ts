@@ -1,4 +1,4 @@
-import { type AccessKey, administersAll } from "../core/access-key.ts";
+import { type AccessKey, administersAll, type ServiceAccount } from "../core/access-key.ts";
 import type { SealedKey } from "./iam-records.ts";
 
 /** Returns the stored parent of a service account. A later user of the same name is not its parent. */
@@ -11,16 +11,20 @@ export function parentOf({ account }: Pick<AccessKey, "account">, rows: readonly
  */
 export function withParents(
   keys: readonly AccessKey[],
-  rows: readonly SealedKey[],
+  rows: ReadonlyMap<string, SealedKey>,
   configured: readonly AccessKey[],
 ): AccessKey[] {
+  let byName: ReadonlyMap<string, AccessKey> | undefined;
+  const storedParent = ({ parent, parentId }: ServiceAccount) => {
+    byName ??= new Map(keys.map((key) => [key.name, key]));
+    return rows.get(parent)?.id === parentId ? byName.get(parent) : undefined;
+  };
+  const administrators = configured.filter(administersAll);
   return keys.flatMap((key) => {
     const { account } = key;
     if (!account) return key;
-    let candidates: readonly AccessKey[] = [];
-    if (account.parentId === "") candidates = configured.filter(administersAll);
-    else if (parentOf(key, rows)) candidates = keys;
-    const parent = candidates.find(({ name }) => name === account.parent);
+    const parent =
+      account.parentId === "" ? administrators.find(({ name }) => name === account.parent) : storedParent(account);
     if (!parent || parent.account) return [];
     return inheriting(key, parent);
   });

@@ -3,7 +3,7 @@ import type { AccessKey } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import { text } from "../core/json.ts";
 import type { Random } from "../core/random.ts";
-import { collection, isCorrupt, json, type Reading } from "../metadata/collection.ts";
+import { type Collection, collection, isCorrupt, json, type Reading } from "../metadata/collection.ts";
 import type { Records } from "../metadata/store/records.ts";
 import { createRecord, type RecordServices, updateRecord } from "../metadata/update-record.ts";
 import type { Sealed } from "./seal.ts";
@@ -66,6 +66,22 @@ export interface SealedPolicy {
   readonly sealed: Sealed;
 }
 
+/** The access keys and policies that some records belong to. */
+interface Subjects {
+  readonly keyNames: Set<string>;
+  readonly keyIds: Set<string>;
+  readonly policies: Set<string>;
+  /** The policies with a new generation, which disables the keys that they are attached to. */
+  readonly removedPolicies: Set<string>;
+}
+
+/** Each field is undefined if the name has none, and null if a record is corrupt. */
+interface StoredPolicy {
+  readonly text: string | null | undefined;
+  /** Changes when the policy is created or removed, but not when it is edited. */
+  readonly id: string | null | undefined;
+}
+
 /**
  * The records of access keys and policies. A key's status and attached policies have their own records, and its main
  * record and secrets change conditionally. So concurrent changes both take effect, and none brings back a removed key.
@@ -84,6 +100,26 @@ export class IamRecords {
   /** Returns the access keys, sorted by name. */
   all(): StoredKey[] {
     return this.records.list(KEYS).map(([name, record]) => this.assemble(name, record));
+  }
+
+  named(name: string): StoredKey | undefined {
+    const record = this.records.get(KEYS, name);
+    return record.state === "present" || isCorrupt(record) ? this.assemble(name, record) : undefined;
+  }
+
+  /** Tells what must be read again after these records have changed. It mirrors `assemble` and `policy`. */
+  subjectsOf(recordNames: Iterable<string>): Subjects {
+    const names = [...recordNames];
+    const keysIn = (...kinds: Collection<unknown>[]) =>
+      kinds.flatMap(({ prefix }) =>
+        names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length)),
+      );
+    return {
+      keyNames: new Set(keysIn(KEYS, KEY_REVOCATIONS)),
+      keyIds: new Set(keysIn(SECRETS, ATTACHED, DISABLED).map((key) => key.split("/", 1)[0] as string)),
+      policies: new Set(keysIn(POLICIES, POLICY_GENERATIONS)),
+      removedPolicies: new Set(keysIn(POLICY_GENERATIONS)),
+    };
   }
 
   /** Joins a key's main record with its other records. */
@@ -184,22 +220,21 @@ export class IamRecords {
     return record.state === "present" && record.value.value === "parent" ? "parent" : "administrator";
   }
 
-  /** Returns the policy documents by name, with null for a corrupt one. */
-  policies(): Map<string, string | null> {
-    const unknown = [...this.texts(POLICY_GENERATIONS)].filter(([, generation]) => generation === null);
-    return new Map([...this.texts(POLICIES), ...unknown]);
+  /** Returns the names that have a policy, or had one. */
+  policyNames(): string[] {
+    return [...new Set([...this.records.allKeys(POLICIES), ...this.records.allKeys(POLICY_GENERATIONS)])];
   }
 
-  /**
-   * Returns a value for each name that changes when its policy is created or removed, but not edited. It is null for a
-   * corrupt record.
-   */
-  policyIds(): Map<string, string | null> {
-    const ids = this.texts(POLICY_GENERATIONS);
-    for (const [name, record] of this.records.list(POLICIES)) {
-      ids.set(name, record.state === "present" ? (record.value.id ?? this.generationOf(name)) : null);
+  policy(name: string): StoredPolicy {
+    const record = this.records.get(POLICIES, name);
+    if (isCorrupt(record)) return { text: null, id: null };
+    const generation = this.records.get(POLICY_GENERATIONS, name);
+    if (record.state === "present") {
+      const { value, id } = record.value;
+      return { text: isCorrupt(generation) ? null : value, id: id ?? this.generationOf(name) };
     }
-    return ids;
+    if (isCorrupt(generation)) return { text: null, id: null };
+    return { text: undefined, id: generation.state === "present" ? generation.value.value : undefined };
   }
 
   /** A policy name gets a new generation whenever its policy is removed. Returns null if the record is corrupt. */

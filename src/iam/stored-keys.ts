@@ -5,6 +5,7 @@ import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
 import { parentOf, withParents } from "./account-parents.ts";
+import { IamCopy } from "./iam-copy.ts";
 import { IamRecords, iamRevision, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
 import {
   checkKey,
@@ -70,19 +71,20 @@ interface Addition {
 }
 
 interface Snapshot {
-  /** `MetadataStore.recordChanges` when the rows were read. */
-  readonly asOf: number;
   /** When the next access key expires. */
   readonly untilMs: number;
-  readonly rows: readonly StoredKey[];
+  readonly corrupt: readonly StoredKey[];
   readonly byName: ReadonlyMap<string, AccessKey>;
   /** The access keys are indexed by the secret's hash, so that the timing of a lookup reveals nothing about secrets. */
   readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
   readonly valid: ReadonlyMap<string, StoredKey>;
   /** The valid access keys whose secret this node can't decrypt. */
   readonly unopened: readonly StoredKey[];
-  readonly policyIds: ReadonlyMap<string, string | null>;
-  readonly policies: ReadonlyMap<string, string | null>;
+}
+
+interface OpenedKey {
+  readonly key: AccessKey;
+  readonly secretHash: string;
 }
 
 /** Access keys that operators add and remove while the cluster runs. They are replicated with the metadata. */
@@ -91,25 +93,28 @@ export class StoredKeys {
   seals: Seals;
   private readonly options: StoredKeysOptions;
   private readonly rows: IamRecords;
+  private readonly copy: IamCopy;
+  /** `MetadataStore.recordChanges` when `copy` and `known` were last brought up to date. */
+  private asOf = -1;
+  /** The results of decryption with the present seals. An entry lives as long as its row. */
+  private opened = new WeakMap<StoredKey, OpenedKey | null>();
   private readonly peerSeals: PeerSeals;
   private readonly mutex = new KeyedMutex();
   private configured: readonly AccessKey[] = [];
   private secrets: readonly string[] = [];
   private known: Snapshot = {
-    asOf: -1,
     untilMs: 0,
-    rows: [],
+    corrupt: [],
     byName: new Map(),
     bySecret: new Map(),
     valid: new Map(),
     unopened: [],
-    policyIds: new Map(),
-    policies: new Map(),
   };
 
   constructor(options: StoredKeysOptions) {
     this.options = options;
     this.rows = new IamRecords(options, options.random);
+    this.copy = new IamCopy(this.rows);
     this.peerSeals = new PeerSeals(options);
     this.seals = new Seals([], options.random);
     this.renew(options);
@@ -119,7 +124,8 @@ export class StoredKeys {
     this.configured = configured;
     this.secrets = secrets;
     this.seals = new Seals(secrets, this.options.random, this.options.formerSecrets);
-    this.known = { ...this.known, asOf: -1 };
+    this.opened = new WeakMap();
+    this.asOf = -1;
   }
 
   /** What must be set before keys can be added, or null. */
@@ -131,7 +137,7 @@ export class StoredKeys {
 
   get hasAny(): boolean {
     this.refresh();
-    return this.known.rows.length > 0;
+    return this.copy.keys.size > 0;
   }
 
   /** The stored access keys that this node accepts. */
@@ -140,13 +146,13 @@ export class StoredKeys {
   }
 
   /** The stored policies by name, as far as this node knows. A corrupt one is null. */
-  get policyTexts(): Snapshot["policies"] {
+  get policyTexts(): ReadonlyMap<string, string | null> {
     this.refresh();
-    return this.known.policies;
+    return this.copy.policies;
   }
 
   private get needsLease(): boolean {
-    return this.hasAny || this.known.policies.size > 0;
+    return this.hasAny || this.copy.policies.size > 0;
   }
 
   /** False while this node may have missed a change. No stored access key is accepted then. */
@@ -194,7 +200,7 @@ export class StoredKeys {
   /** Throws DONT_KNOW if the access key with this name is corrupt. Without a name, throws if any is. */
   assertIntact(name?: string): void {
     this.refresh();
-    for (const row of this.known.rows) {
+    for (const row of this.known.corrupt) {
       if (name === undefined || row.name === name) intact(row);
     }
   }
@@ -211,9 +217,9 @@ export class StoredKeys {
     return revokedMs === createdMs ? 0 : revokedMs;
   }
 
-  /** See `IamRecords.policyIds`. Empty for a built-in policy, and for one that an older release has stored. */
+  /** See `IamRecords.policy`. Empty for a built-in policy, and for one that an older release has stored. */
   policyIdOf(policy: string): string {
-    const id = this.refresh() ? this.known.policyIds.get(policy) : null;
+    const id = this.refresh() ? this.copy.policyIds.get(policy) : null;
     if (id === null) throw damagedPolicy();
     return id ?? "";
   }
@@ -260,9 +266,9 @@ export class StoredKeys {
 
   /** Lists the stored access keys and those of CASK_ACCESS_KEYS. Rejects with DONT_KNOW. */
   async list(): Promise<ListedKey[]> {
-    const rows = await this.current();
+    await this.catchUp();
     this.refresh();
-    const stored = rows.map((row) => {
+    const stored = this.rows.all().map((row) => {
       return { ...withoutSecret(row), createdMs: row.createdMs, problem: this.problemOf(row) };
     });
     return [...this.configured.map(({ secret: _, ...key }) => ({ ...key, createdMs: null, problem: null })), ...stored];
@@ -319,7 +325,7 @@ export class StoredKeys {
     const secret = this.secretOfSaved(row);
     const fields = withoutSecret(await this.withPresentParent(row));
     const key = { ...fields, secret, ...(row.revokedMs && { revokedMs: row.revokedMs }) };
-    if (replaces && (await this.current()).some(({ name }) => name === row.name)) await this.remove(row.name);
+    if (replaces && (await this.currentNamed(row.name))) await this.remove(row.name);
     return this.store(key, { createdMs: row.createdMs, needsPermissions: false });
   }
 
@@ -339,10 +345,9 @@ export class StoredKeys {
   private async withPresentParent(saved: SealedKey): Promise<SealedKey> {
     const { account } = saved;
     if (!account?.parentId) return saved;
-    const parent = (await this.current()).find(
-      ({ name, createdMs }) => name === account.parent && `${createdMs}` === account.parentId,
-    );
-    if (parent) return { ...saved, account: { ...account, parentId: parent.id } };
+    const parent = await this.currentNamed(account.parent);
+    if (parent && `${parent.createdMs}` === account.parentId)
+      return { ...saved, account: { ...account, parentId: parent.id } };
     throw new CaskError(
       "BAD_REQUEST",
       `this service account belongs to the user ${account.parent} of the backup, which the cluster does not have. ` +
@@ -354,14 +359,14 @@ export class StoredKeys {
   async remove(name: string): Promise<boolean> {
     const { view, clock } = this.options;
     const isCurrent = await this.renewLease();
-    const row = this.rows.all().find((each) => each.name === name);
+    const row = this.rows.named(name);
     if (row) {
       // The key may be stolen, so it is removed here even if too few nodes respond.
       await this.rows.remove(row, this.options.metastore.clock.wallMs());
     } else if (this.isConfigured(name)) {
       throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: remove it there, on all nodes`);
     }
-    for (const child of this.rows.all().filter(({ account }) => account?.parent === name))
+    for (const child of this.localKeys().filter(({ account }) => account?.parent === name))
       await this.rows.remove(child, clock.wallMs());
     const copies = await this.acknowledged("Other nodes may still accept the key: repeat this when they are back");
     if (!isCurrent) throw uncertainKeys();
@@ -380,8 +385,7 @@ export class StoredKeys {
 
   private addOrChangeUser(name: string, secret: string, isDisabled: boolean): Promise<void> {
     return this.change(async (rows) => {
-      const all = rows.all();
-      const former = all.find((row) => row.name === name);
+      const former = rows.named(name);
       if (former?.account) throw new CaskError("BAD_REQUEST", `${name} is a service account: choose another name`);
 
       const keepsSecret = former !== undefined && this.open(intact(former))?.secret === secret;
@@ -397,7 +401,7 @@ export class StoredKeys {
       checkSecret(secret, key);
       const nowMs = this.options.metastore.clock.wallMs();
       if (!former || this.isConfigured(name)) {
-        await this.addRow({ ...key, secret }, nowMs, all); // refuses the name of a configured key
+        await this.addRow({ ...key, secret }, nowMs, this.localKeys()); // refuses the name of a configured key
         return;
       }
 
@@ -433,7 +437,7 @@ export class StoredKeys {
     return this.change(async (rows) => {
       if (this.isConfigured(name))
         throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: change it there`);
-      const find = () => rows.all().find((row) => row.name === name);
+      const find = () => rows.named(name);
       const before = find();
       if (!before) throw new NoSuchAccessKey(name);
       await write(rows, intact(before));
@@ -446,7 +450,7 @@ export class StoredKeys {
   async change<T>(write: (rows: IamRecords) => Promise<T>): Promise<T> {
     const { view, clock } = this.options;
     this.checkSettings();
-    const result = await this.mutex.run(ALL, () => this.current().then(() => write(this.rows)));
+    const result = await this.mutex.run(ALL, () => this.catchUp().then(() => write(this.rows)));
     const copies = await this.acknowledged("Some nodes may have the change: repeat this when the others are back");
     if (copies < view().nodes.length) await clock.sleep(LEASE_MS);
     return result;
@@ -506,8 +510,8 @@ export class StoredKeys {
   /** Refuses a secret that is in use: its owner could use both keys, and a bearer token would be ambiguous. */
   private checkUnused({ secret, isUser }: AccessKey, rows: readonly SealedKey[]): void {
     // A user's secret is no bearer token, so other access keys may have it too.
-    const keys = isUser ? [] : [...this.configured, ...rows.flatMap((row) => this.open(row) ?? [])];
-    const isTokenInUse = keys.some((key) => key.secret === secret && !key.isUser);
+    const hasToken = (key: AccessKey | null) => key?.secret === secret && !key.isUser;
+    const isTokenInUse = !isUser && (this.configured.some(hasToken) || rows.some((row) => hasToken(this.open(row))));
     if (!isTokenInUse && !this.secrets.includes(secret)) return;
     throw new CaskError("BAD_REQUEST", "another key or the cluster has this secret: choose another one");
   }
@@ -527,16 +531,34 @@ export class StoredKeys {
     return (await this.options.replicator.pull("keys")).length === 0;
   }
 
-  /** Returns the keys after all acknowledged changes. Rejects with DONT_KNOW. */
+  /** Resolves when this node has all acknowledged changes. Rejects with DONT_KNOW. */
+  async catchUp(): Promise<void> {
+    if (!(await this.renewLease())) throw uncertainKeys();
+  }
+
+  /** Returns the keys after all acknowledged changes, in no particular order. Rejects with DONT_KNOW. */
   async current(): Promise<StoredKey[]> {
-    if (await this.renewLease()) return this.rows.all();
-    throw uncertainKeys();
+    await this.catchUp();
+    return this.localKeys();
+  }
+
+  /** Like `current`, for one key. */
+  async currentNamed(name: string): Promise<StoredKey | undefined> {
+    await this.catchUp();
+    return this.rows.named(name);
+  }
+
+  /** Returns the keys as far as this node knows, in no particular order. Throws if they can't be read. */
+  localKeys(): StoredKey[] {
+    return this.refresh() ? [...this.copy.keys.values()] : this.rows.all();
   }
 
   private async sealAll(): Promise<void> {
     this.refresh();
     const lacksSeal = (row: StoredKey) => this.seals.all.some(({ id }) => !(id in row.sealed));
-    const writes = this.known.rows.filter((row) => lacksSeal(row) && this.open(row)).map((row) => this.reseal(row));
+    const writes = [...this.copy.keys.values()]
+      .filter((row) => lacksSeal(row) && this.open(row))
+      .map((row) => this.reseal(row));
     await Promise.all(writes);
     if (writes.length > 0) await this.options.replicator.write({ ...NO_CHANGE, quorum: 1 });
   }
@@ -546,40 +568,56 @@ export class StoredKeys {
     const { metastore, log } = this.options;
     const before = this.known;
     const asOf = metastore.recordChanges;
-    if (before.asOf === asOf && !this.isOver(before.untilMs)) return true;
+    const hasExpired = this.isOver(before.untilMs);
+    if (this.asOf === asOf && !hasExpired) return true;
     try {
-      const rows = this.rows.all();
-      const valid = rows.filter((row) => !this.isConfigured(row.name) && !this.isOver(endOf(row)) && !row.isDisabled);
-      const opened = valid.flatMap((row) => this.open(row) ?? []);
-      const openedNames = new Set(opened.map(({ name }) => name));
-      const keys = withParents(opened, valid, this.configured);
-      const untilMs = Math.min(...keys.map(endOf));
-      const bySecret = Map.groupBy(keys, (key) => hash("sha256", key.secret));
-      const policies = this.rows.policies();
-      const policyIds = this.rows.policyIds();
-      const byName = new Map(keys.map((key) => [key.name, key]));
-      this.known = {
-        asOf,
-        untilMs,
-        rows,
-        bySecret,
-        policies,
-        policyIds,
-        byName,
-        valid: new Map(valid.map((row) => [row.name, row])),
-        unopened: valid.filter(({ name, isCorrupt }) => !isCorrupt && !openedNames.has(name)),
-      };
+      const haveKeysChanged = this.copy.update(metastore.records.changedSince(this.asOf));
+      if (haveKeysChanged || hasExpired) this.known = this.snapshot();
+      this.asOf = asOf;
     } catch (error) {
       log.error({ err: error }, `could not read the stored access keys: ${messageOf(error)}`);
       return false;
     }
-    if ([...before.byName].some(([name, { secret }]) => this.known.byName.get(name)?.secret !== secret))
-      this.options.onKeyRevoked();
+    if (this.known !== before && hasRevoked(before, this.known)) this.options.onKeyRevoked();
     return true;
+  }
+
+  private snapshot(): Snapshot {
+    const valid = new Map<string, StoredKey>();
+    const corrupt: StoredKey[] = [];
+    const unopened: StoredKey[] = [];
+    const opened: AccessKey[] = [];
+    for (const row of this.copy.keys.values()) {
+      if (row.isCorrupt) corrupt.push(row);
+      if (this.isConfigured(row.name) || this.isOver(endOf(row)) || row.isDisabled) continue;
+      valid.set(row.name, row);
+      const key = this.open(row);
+      if (key) opened.push(key);
+      else if (!row.isCorrupt) unopened.push(row);
+    }
+    const keys = withParents(opened, valid, this.configured);
+    const secretHashOf = ({ name }: AccessKey) =>
+      (this.opened.get(valid.get(name) as StoredKey) as OpenedKey).secretHash;
+    return {
+      untilMs: Math.min(...keys.map(endOf)),
+      corrupt,
+      byName: new Map(keys.map((key) => [key.name, key])),
+      bySecret: Map.groupBy(keys, secretHashOf),
+      valid,
+      unopened,
+    };
   }
 
   /** Returns the access key with its secret, or null if that can't be decrypted. The key may be disabled. */
   open(row: StoredKey): AccessKey | null {
+    const known = this.opened.get(row);
+    if (known !== undefined) return known?.key ?? null;
+    const key = this.decrypt(row);
+    this.opened.set(row, key && { key, secretHash: hash("sha256", key.secret) });
+    return key;
+  }
+
+  private decrypt(row: StoredKey): AccessKey | null {
     if (row.isCorrupt) return null;
     const decrypt = (isRestricted: boolean) => this.seals.decrypt(row.sealed, contextOf(row, isRestricted));
     const secret = decrypt(hasState(row)) ?? decrypt(!hasState(row));
@@ -600,9 +638,18 @@ export class StoredKeys {
     return Number.isFinite(endMs) && endMs <= this.options.metastore.clock.wallMs();
   }
 
-  private isConfigured(name: string): boolean {
-    return this.configured.some((key) => key.name === name);
+  /** Returns the access key of CASK_ACCESS_KEYS with this name. */
+  configuredKey(name: string): AccessKey | undefined {
+    return this.configured.find((key) => key.name === name);
   }
+
+  private isConfigured(name: string): boolean {
+    return this.configuredKey(name) !== undefined;
+  }
+}
+
+function hasRevoked(before: Snapshot, after: Snapshot): boolean {
+  return [...before.byName.values()].some(({ name, secret }) => after.byName.get(name)?.secret !== secret);
 }
 
 function nameTaken(name: string): CaskError {

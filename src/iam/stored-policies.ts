@@ -75,7 +75,7 @@ export class StoredPolicies {
 
   /** Returns the policy documents by name. Rejects with DONT_KNOW. */
   async list(): Promise<Map<string, string>> {
-    await this.keys.current();
+    await this.keys.catchUp();
     return new Map([...BUILT_IN, ...this.intactTexts()]);
   }
 
@@ -97,7 +97,7 @@ export class StoredPolicies {
     return this.keys.change(async (rows) => {
       if (!this.has(name)) return false;
       if (!this.keys.policyTexts.has(name)) throw new CaskError("BAD_REQUEST", `the policy ${name} is built in`);
-      const user = rows.all().find(({ policies }) => policies?.includes(name));
+      const user = this.keys.localKeys().find(({ policies }) => policies?.includes(name));
       if (user)
         throw new CaskError("PRECONDITION_FAILED", `the policy ${name} is attached to ${user.name}: detach it first`);
       await rows.removePolicy(name);
@@ -185,7 +185,8 @@ export class StoredPolicies {
   }
 
   private intactTexts(): [name: string, text: string][] {
-    return [...this.keys.policyTexts].map(([name, text]) => {
+    const sorted = [...this.keys.policyTexts].sort(([a], [b]) => (a < b ? -1 : 1));
+    return sorted.map(([name, text]) => {
       if (text === null) throw corruptRecord(POLICIES.prefix + name);
       return [name, text];
     });

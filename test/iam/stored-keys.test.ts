@@ -275,7 +275,7 @@ describe("the keys of a single node", () => {
     jest.spyOn(Seal.prototype, "id", "get").mockReturnValue("seal");
     jest.spyOn(Seal.prototype, "encrypt").mockReturnValue("sealed");
     jest.spyOn(Seal.prototype, "decrypt").mockReturnValue("secret");
-    jest.spyOn(IamRecords.prototype, "policies").mockReturnValue(new Map());
+    jest.spyOn(IamRecords.prototype, "policyNames").mockReturnValue([]);
     const all = jest.spyOn(IamRecords.prototype, "all").mockReturnValue(rows);
     const clock = new ManualClock();
     const replicator = replicatorStub(steps);
@@ -297,9 +297,10 @@ describe("the keys of a single node", () => {
 
   test("are at most 1,000, each for at most 100 buckets", async () => {
     const key = { ...APP, name: "new", buckets: Array(100).fill("docs") };
+    const rowsOf = (length: number) => Array.from({ length }, (_, i) => ({ ...ROW, name: `app${i}` }));
     jest.spyOn(IamRecords.prototype, "add").mockResolvedValueOnce(true);
-    expect(await setUp(Array(999).fill(ROW)).keys.add(key)).toMatchObject({ name: "new" });
-    await expect(setUp(Array(1_000).fill(ROW)).keys.add(key)).rejects.toMatchObject({ code: "BAD_REQUEST" });
+    expect(await setUp(rowsOf(999)).keys.add(key)).toMatchObject({ name: "new" });
+    await expect(setUp(rowsOf(1_000)).keys.add(key)).rejects.toMatchObject({ code: "BAD_REQUEST" });
   });
 
   test.each([

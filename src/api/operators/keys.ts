@@ -156,7 +156,7 @@ async function wantedKey(
     return { name: textIn(given, "name"), ...ACCOUNT_KEY, ...end, account };
   }
   const key = { ...keyIn(given), ...end };
-  if (key.policies) await storedKeys.current();
+  if (key.policies) await storedKeys.catchUp();
   policies.checkAttachable(key, key.policies ?? []);
   return key;
 }

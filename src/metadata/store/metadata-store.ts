@@ -166,11 +166,12 @@ export class MetadataStore {
   }
 
   private guarded(writer: TableWriter): TableWriter {
-    return withLimit(this.afterBacklog(this.recent.watching(writer)), this.options.clock, () =>
+    const late = () =>
       this.backlog.isInProgress
         ? catchingUp()
-        : new CaskError("STORAGE_FAILED", `the metadata database: not written in ${WRITE_TIMEOUT_MS} ms`),
-    );
+        : new CaskError("STORAGE_FAILED", `the metadata database: not written in ${WRITE_TIMEOUT_MS} ms`);
+    const inner = this.afterBacklog(this.recent.watching(writer));
+    return withLimit(inner, this.options.clock, late, () => this.noteRecordChange(null));
   }
 
   private afterBacklog(writer: TableWriter): TableWriter {
@@ -274,11 +275,13 @@ export class MetadataStore {
       this.uploadWrites.count++;
       this.uploadWrites.lastMs = this.options.clock.nowMs();
     }
+    const mayChangeRecords = WRITES[name].changesRecords !== "never" || MERGING.has(name);
     try {
       const { clock, owner } = this;
       const newMs = clock.newMs();
       const time = { nowMs: newMs ?? clock.wallMs(), isCertain: newMs !== null, disagreeingMs: clock.disagreeingMs() };
       const changesRecords = this.mayChangeRecords(name, args[0]);
+      const before = changesRecords && name !== "restoreDamaged" ? this.vectorOrNull() : null;
       const wasComplete = MERGING.has(name) && this.isComplete;
       const call = { name, args, owner, ...time };
       const result = await this.writer.call(call).catch((error: unknown) => this.repeatWithRoom(call, error));
@@ -287,15 +290,43 @@ export class MetadataStore {
       if (isShared) this.ownCount++;
       if (name === "markIncomplete" || MERGING.has(name)) this.isKnownComplete = false;
       if (wasComplete && !this.isComplete) this.options.hooks.onOldCopy();
-      if (changesRecords) this.recordChanges++;
+      if (changesRecords) this.noteRecordChange(before && this.recordsChangedAfter(before));
       if (isShared) this.notifyWatchers();
       return result as ReturnType<MetadataTable[K]>;
     } catch (error) {
+      if (mayChangeRecords && !hasCode(error, "NO_SPACE")) this.noteRecordChange(null); // it may be stored in spite of that
       if (hasCode(error, "CORRUPT")) this.repairFile("is damaged");
       else if (hasCode(error, "STORAGE_FAILED") && this.table.isMissing()) this.repairFile("was deleted");
       throw error;
     } finally {
       if (!isOfUploads) this.known = {};
+    }
+  }
+
+  /** `names`: all records that the change has touched, or null if they are unknown. */
+  private noteRecordChange(names: readonly string[] | null): void {
+    this.recordChanges++;
+    if (names) this.records.noteChanged(names);
+  }
+
+  private vectorOrNull(): Vector | null {
+    try {
+      return this.table.versionVector();
+    } catch (_reportedByTheNextRead) {
+      return null;
+    }
+  }
+
+  private recordsChangedAfter(before: Vector): string[] | null {
+    try {
+      return (
+        this.table
+          .internalChanges(before)
+          ?.map(({ name }) => name)
+          .filter(isRecordName) ?? null
+      );
+    } catch (_reportedByTheNextRead) {
+      return null; // the change is stored, and must not look failed
     }
   }
 
@@ -439,7 +470,8 @@ export class MetadataStore {
       if (hasCode(error, "NO_SPACE")) this.room.noteFull(writtenBytesOf(versions));
       throw error;
     });
-    if (hasStoredMark || versions.some(isSetting)) this.recordChanges++;
+    const names = versions.filter(isSetting).map(({ name }) => name);
+    if (hasStoredMark || names.length > 0) this.noteRecordChange(hasStoredMark ? null : names);
     this.notifyWatchers();
   }
 
@@ -466,7 +498,11 @@ export class MetadataStore {
 }
 
 function isSetting({ id, bucket, name }: VersionRecord): boolean {
-  return bucket === SYSTEM_BUCKET && !NO_SETTINGS.some((prefix) => name.startsWith(prefix)) && id !== PROPOSAL_ID;
+  return bucket === SYSTEM_BUCKET && isRecordName(name) && id !== PROPOSAL_ID;
+}
+
+function isRecordName(name: string): boolean {
+  return !NO_SETTINGS.some((prefix) => name.startsWith(prefix));
 }
 
 async function* concat<T>(first: Iterable<T>, rest: AsyncIterable<T>): AsyncGenerator<T> {
@@ -478,12 +514,16 @@ async function setAside(path: string): Promise<void> {
   for (const end of ["", "-wal", "-shm"]) await rename(path + end, `${path}.damaged${end}`).catch(() => undefined);
 }
 
-/** A disk that hangs must not let clients wait for ever. */
-function withLimit(writer: TableWriter, clock: Clock, late: () => Error): TableWriter {
+/** A disk that hangs must not let clients wait for ever. `onLateWrite` is called if such a write is made after all. */
+function withLimit(writer: TableWriter, clock: Clock, late: () => Error, onLateWrite: () => void): TableWriter {
   return {
     call: (call) => {
       const writing = writer.call(call);
-      return WRITES[call.name].isLimited ? withTimeout(patient(clock), WRITE_TIMEOUT_MS, writing, late) : writing;
+      if (!WRITES[call.name].isLimited) return writing;
+      return withTimeout(patient(clock), WRITE_TIMEOUT_MS, writing, () => {
+        writing.then(onLateWrite, () => undefined);
+        return late();
+      });
     },
     close: () => writer.close(),
   };

@@ -9,6 +9,7 @@ import { fencedOff } from "./bucket-fence.ts";
 import { encodeOrder, isMarkerRow, markerOf } from "./codec.ts";
 import { after } from "./lists.ts";
 import { idAt } from "./order.ts";
+import { RecordChangeLog } from "./record-changes.ts";
 import { decodeRecord, type Entry, encodeRecord, revisionOf } from "./record-rows.ts";
 import type { NewVersion } from "./stored-row.ts";
 import type { MetadataTable } from "./table.ts";
@@ -44,6 +45,7 @@ export class Records {
   private readonly onCorruption: () => void;
   private readonly store: Store;
   private readonly log: Logger;
+  private readonly changeLog = new RecordChangeLog();
   /** The last verification of all records. Null if it found no damage; undefined if one is due. */
   private damage: { readonly asOf: number; readonly entries: Entry[]; readonly corrupt: Entry[] } | null | undefined;
 
@@ -68,6 +70,19 @@ export class Records {
     return this.entries(prefix, after(prefix) as string)
       .map(({ id }) => id)
       .join();
+  }
+
+  /**
+   * Returns the names of the records that may have changed since `MetadataStore.recordChanges` had this value, or null
+   * if that may be any. Damage can hide or rename a record, so the answer is null while there is some.
+   */
+  changedSince(asOf: number): Set<string> | null {
+    return asOf >= 0 && this.damage === null ? this.changeLog.between(asOf, this.store.recordChanges) : null;
+  }
+
+  /** Notes all records that the latest change has touched. A change without this call may have touched any. */
+  noteChanged(names: readonly string[]): void {
+    if (this.damage === null) this.changeLog.add(this.store.recordChanges, names);
   }
 
   /** Returns the present and the corrupt records whose keys begin with `below`, sorted by the rest of their keys. */

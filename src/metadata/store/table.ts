@@ -12,6 +12,7 @@ import * as localState from "./local-state.ts";
 import { neededKeys } from "./needed-keys.ts";
 import { buildMissingIndexes } from "./optional-indexes.ts";
 import * as outgoing from "./outgoing-changes.ts";
+import { internalChanges } from "./record-changes.ts";
 import * as recordRows from "./record-rows.ts";
 import { hasCollectedBlobs } from "./revived-blobs.ts";
 import * as rowRepair from "./row-repair.ts";
@@ -51,6 +52,7 @@ const QUERIES = {
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
   ...pick(recordRows, "recordEntries", "recordPageEnd", "verifyRecords"),
   ...pick(erasure, "erasureTask", "hasErased", "countUnremoved"),
+  internalChanges,
   isUntrackedContent,
   hasCollectedBlobs,
   isFencedOff,

@@ -66,7 +66,7 @@ export const ACCOUNT_COMMANDS: Commands = {
     ...USUAL,
     status: 204,
     async run({ storedKeys }, given, _body, caller) {
-      await storedKeys.remove(accountIn(await storedKeys.current(), given("accessKey"), caller).name);
+      await storedKeys.remove(accountOf(await storedKeys.currentNamed(given("accessKey")), caller).name);
     },
   },
   "GET info-service-account": {
@@ -129,15 +129,17 @@ function userFor(caller: AccessKey, named: string | null | undefined): string {
   throw new CaskError("FORBIDDEN", "users can manage only their own service accounts");
 }
 
-function accountIn(rows: readonly StoredKey[], name: string, caller: AccessKey) {
-  const row = rows.find((each) => each.name === name);
+function accountOf(row: StoredKey | undefined, caller: AccessKey) {
   if (!row?.account) throw new S3Error(404, "XMinioInvalidIAMCredentials", "there is no such service account");
   userFor(caller, row.account.parent);
   return { ...row, account: row.account };
 }
 
 function accountsOf(rows: readonly StoredKey[], user: string) {
-  const summaries = rows.filter(({ account }) => account?.parent === user).map(summaryOf);
+  const summaries = rows
+    .filter(({ account }) => account?.parent === user)
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map(summaryOf);
   return summaries.map((each) => ({ ...each, expiration: each.expiration ?? NEVER })); // mc crashes without an expiration
 }
 
@@ -156,7 +158,10 @@ function summaryOf({ name, account, isDisabled, endsMs }: StoredKey) {
 async function describe({ storedKeys, policies }: S3Context, caller: AccessKey, name: string) {
   const rows = await storedKeys.current();
   const texts = await policies.list();
-  const row = accountIn(rows, name, caller);
+  const row = accountOf(
+    rows.find((each) => each.name === name),
+    caller,
+  );
   const { parent, policy } = row.account;
   const attached = rows.find((each) => each.name === parent)?.policies ?? [];
   const implied = {
@@ -213,7 +218,7 @@ function update({ storedKeys, clock }: S3Context, caller: AccessKey, name: strin
     parseJsonObject(body),
   );
   return storedKeys.change(async (records) => {
-    const row = accountIn(records.all(), name, caller);
+    const row = accountOf(records.named(name), caller);
     const disables = newStatus === "off" || newStatus === "disabled";
     const actor = administersAll(caller) ? "administrator" : "parent";
     const isStatusLocked = actor === "parent" && records.disabledBy(row.id) === "administrator";

@@ -7,15 +7,15 @@ export const ACCOUNT_KEY = { right: "read", buckets: [], isUser: true } as const
 
 /** Returns the `parentId` of a new service account. Rejects with BAD_REQUEST if the access key can't have one. */
 export async function parentIdOf(storedKeys: StoredKeys, parent: string): Promise<string> {
-  const rows = await storedKeys.current();
-  const configured = (await storedKeys.list()).find(({ name, createdMs }) => name === parent && createdMs === null);
+  const row = await storedKeys.currentNamed(parent);
+  const configured = storedKeys.configuredKey(parent);
   // Such a key has no identity, so its name may get greater permissions for somebody else.
   if (configured && !administersAll(configured))
     throw new CaskError(
       "BAD_REQUEST",
       `${parent} is in CASK_ACCESS_KEYS, where only admin keys can have service accounts`,
     );
-  const parentId = configured ? "" : rows.find((row) => row.name === parent && !row.account && !row.isCorrupt)?.id;
-  if (parentId === undefined) throw new NoSuchAccessKey(parent);
-  return parentId;
+  if (configured) return "";
+  if (!row || row.account || row.isCorrupt) throw new NoSuchAccessKey(parent);
+  return row.id;
 }

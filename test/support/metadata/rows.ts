@@ -22,6 +22,7 @@ export function recordsOf(steps: Steps) {
     corrupt: [],
     get: jest.fn(() => ({ state: "absent" })),
     list: () => [],
+    changedSince: () => null,
     cached: (read: unknown) => read,
   };
   return { ...reads, ...steps.slow({ put: null, atomically: null, delete: null, deleteObserved: null }) };

@@ -20,7 +20,7 @@ type Change = Pick<Subject, "isAsWanted" | "check" | "change">;
 export async function setPolicy(context: Context, request: RequestOf<"setPolicy">): Promise<boolean> {
   const { objects, storedKeys, policies } = context;
   const { source, name, document, isDryRun } = request;
-  const keys = await storedKeys.list();
+  const keys = await storedKeys.current();
   const documents = await policies.list();
   const state = () => storedKeys.policyTexts.get(name) ?? null;
 
@@ -42,7 +42,7 @@ export async function setKey(context: Context, { source, name, key, isDryRun }: 
   const rows = await storedKeys.current();
   storedKeys.assertIntact(name);
   const former = rows.find((row) => row.name === name);
-  const state = async () => stateOf((await storedKeys.current()).find((each) => each.name === name));
+  const state = async () => stateOf(await storedKeys.currentNamed(name));
   const reconcile = (change: Change) =>
     objects.importLedger.reconcile({ name: KEY_ENTRIES + name, source, state, ...change }, isDryRun);
   const remove = () => {
