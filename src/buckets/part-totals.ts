@@ -15,9 +15,9 @@ interface UpperBound {
 }
 
 /**
- * Limits from above the size of all parts in a bucket, so that a quota need not add them up for each new part. The bound
- * is the last exact sum, plus the parts that have changed since in any bucket. It proves that a part fits, but never
- * that one does not.
+ * Keeps an upper bound of the size of all parts in a bucket, so that a quota need not add them up for each new part.
+ * The bound is the last exact sum, plus the parts that have changed since in any bucket. It can prove that a part fits,
+ * but never that one does not.
  */
 export class PartTotals {
   private readonly metastore: MetadataStore;

@@ -17,28 +17,24 @@ export class IamCopy {
   }
 
   /**
-   * Reads again what these records belong to, or with null everything. Returns whether an access key may have changed.
-   * If it throws, the copy is partly outdated until a call with at least the same names succeeds.
+   * Reads again what these records belong to, and returns the names of the access keys among that. If it throws, the
+   * copy is partly outdated until `readAll` succeeds.
    */
-  update(changedNames: Iterable<string> | null): boolean {
-    if (changedNames === null) {
-      this.readAll();
-      return true;
-    }
-    const { keyNames, keyIds, policies, removedPolicies } = this.records.subjectsOf(changedNames);
+  update(recordNames: Iterable<string>): Set<string> {
+    const { keyNames, keyIds, policies, removedPolicies } = this.records.subjectsOf(recordNames);
     for (const name of policies) this.readPolicy(name);
-    if (keyNames.size + keyIds.size + removedPolicies.size === 0) return false;
-    for (const key of this.keys.values()) {
-      // A key whose main record is corrupt has no id by which its other records would find it.
-      const isConcerned =
-        key.isCorrupt || keyIds.has(key.id) || key.policies?.some((name) => removedPolicies.has(name));
-      if (isConcerned) keyNames.add(key.name);
+    const isConcerned = (key: StoredKey) =>
+      key.isCorrupt || // it may lack the id by which its other records would find it
+      keyIds.has(key.id) ||
+      key.policies?.some((name) => removedPolicies.has(name));
+    if (keyIds.size > 0 || removedPolicies.size > 0) {
+      for (const key of this.keys.values()) if (isConcerned(key)) keyNames.add(key.name);
     }
     for (const name of keyNames) setOrDelete(this.keys, name, this.records.named(name));
-    return true;
+    return keyNames;
   }
 
-  private readAll(): void {
+  readAll(): void {
     const keys = this.records.all();
     const policies = this.records.policyNames().map((name) => ({ name, ...this.records.policy(name) }));
     for (const map of [this.keys, this.policies, this.policyIds]) map.clear();

@@ -1,12 +1,12 @@
-import { hash } from "node:crypto";
 import { type AccessKey, administersAll, type ServiceAccount } from "../core/access-key.ts";
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
-import { parentOf, withParents } from "./account-parents.ts";
+import { parentOf } from "./account-parents.ts";
 import { IamCopy } from "./iam-copy.ts";
 import { IamRecords, iamRevision, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
+import { KeyIndex } from "./key-index.ts";
 import {
   checkKey,
   checkSecret,
@@ -70,23 +70,6 @@ interface Addition {
   readonly check?: (() => void) | undefined;
 }
 
-interface Snapshot {
-  /** When the next access key expires. */
-  readonly untilMs: number;
-  readonly corrupt: readonly StoredKey[];
-  readonly byName: ReadonlyMap<string, AccessKey>;
-  /** The access keys are indexed by the secret's hash, so that the timing of a lookup reveals nothing about secrets. */
-  readonly bySecret: ReadonlyMap<string, readonly AccessKey[]>;
-  readonly valid: ReadonlyMap<string, StoredKey>;
-  /** The valid access keys whose secret this node can't decrypt. */
-  readonly unopened: readonly StoredKey[];
-}
-
-interface OpenedKey {
-  readonly key: AccessKey;
-  readonly secretHash: string;
-}
-
 /** Access keys that operators add and remove while the cluster runs. They are replicated with the metadata. */
 export class StoredKeys {
   /** The seals are replaced when the cluster secrets change. */
@@ -94,27 +77,26 @@ export class StoredKeys {
   private readonly options: StoredKeysOptions;
   private readonly rows: IamRecords;
   private readonly copy: IamCopy;
-  /** `MetadataStore.recordChanges` when `copy` and `known` were last brought up to date. */
+  private readonly known: KeyIndex;
+  /** `MetadataStore.recordChanges` when `copy` and `known` were last brought up to date, or -1. */
   private asOf = -1;
   /** The results of decryption with the present seals. An entry lives as long as its row. */
-  private opened = new WeakMap<StoredKey, OpenedKey | null>();
+  private opened = new WeakMap<StoredKey, AccessKey | null>();
   private readonly peerSeals: PeerSeals;
   private readonly mutex = new KeyedMutex();
   private configured: readonly AccessKey[] = [];
   private secrets: readonly string[] = [];
-  private known: Snapshot = {
-    untilMs: 0,
-    corrupt: [],
-    byName: new Map(),
-    bySecret: new Map(),
-    valid: new Map(),
-    unopened: [],
-  };
 
   constructor(options: StoredKeysOptions) {
     this.options = options;
     this.rows = new IamRecords(options, options.random);
     this.copy = new IamCopy(this.rows);
+    this.known = new KeyIndex({
+      rows: this.copy.keys,
+      configuredKey: (name) => this.configuredKey(name),
+      open: (row) => this.open(row),
+      hasExpired: (row) => this.isOver(endOf(row)),
+    });
     this.peerSeals = new PeerSeals(options);
     this.seals = new Seals([], options.random);
     this.renew(options);
@@ -192,7 +174,9 @@ export class StoredKeys {
   assertReadable(name?: string): void {
     this.assertIntact(name);
     const parent = name === undefined ? undefined : this.known.valid.get(name)?.account?.parent;
-    const concerned = this.known.unopened.filter((row) => name === undefined || [name, parent].includes(row.name));
+    const concerned = [...this.known.unopened.values()].filter(
+      (row) => name === undefined || [name, parent].includes(row.name),
+    );
     if (concerned.some(({ sealed }) => this.peerSeals.mayOpen(sealed)))
       throw new CaskError("DONT_KNOW", NOT_OPENED_YET);
   }
@@ -200,9 +184,8 @@ export class StoredKeys {
   /** Throws DONT_KNOW if the access key with this name is corrupt. Without a name, throws if any is. */
   assertIntact(name?: string): void {
     this.refresh();
-    for (const row of this.known.corrupt) {
-      if (name === undefined || row.name === name) intact(row);
-    }
+    const { corrupt } = this.known;
+    if (name === undefined ? corrupt.size > 0 : corrupt.has(name)) throw new CaskError("DONT_KNOW", CORRUPT_KEY);
   }
 
   /** Identifies an access key that `named` has found. It changes if the key is added again or gets a new secret. */
@@ -243,12 +226,12 @@ export class StoredKeys {
   withSecret(secret: string, name?: string): AccessKey | null {
     const isMeant = (key: AccessKey) => (name === undefined ? !key.isUser : key.name === name);
     if (!this.hasAny || !this.isCertain) return null;
-    return this.known.bySecret.get(hash("sha256", secret))?.find(isMeant) ?? null;
+    return this.known.withSecret(secret).find(isMeant) ?? null;
   }
 
-  /** Whether the secret was valid in the last snapshot. That may be stale, so never authenticate with it. */
+  /** Whether the secret was valid when the keys were last read. That may be stale, so never authenticate with it. */
   hadSecret(secret: string): boolean {
-    return this.known.bySecret.has(hash("sha256", secret));
+    return this.known.withSecret(secret).length > 0;
   }
 
   /** Renews the lease, and encrypts secrets for a new cluster secret. */
@@ -260,7 +243,7 @@ export class StoredKeys {
       const text = `could not encrypt the access keys for both cluster secrets, keep both: ${messageOf(error)}`;
       this.options.log.warn({ err: error }, text);
     });
-    if (this.known.unopened.length > 0) await this.peerSeals.ask();
+    if (this.known.unopened.size > 0) await this.peerSeals.ask();
     return "idle";
   }
 
@@ -566,54 +549,30 @@ export class StoredKeys {
   /** Reads the rows if they may have changed. Returns false if that fails: configured keys must still work. */
   private refresh(): boolean {
     const { metastore, log } = this.options;
-    const before = this.known;
     const asOf = metastore.recordChanges;
-    const hasExpired = this.isOver(before.untilMs);
+    const hasExpired = this.isOver(this.known.untilMs);
     if (this.asOf === asOf && !hasExpired) return true;
+    let hasRevoked: boolean;
     try {
-      const haveKeysChanged = this.copy.update(metastore.records.changedSince(this.asOf));
-      if (haveKeysChanged || hasExpired) this.known = this.snapshot();
+      const changed = hasExpired ? null : metastore.records.changedSince(this.asOf);
+      if (changed === null) this.copy.readAll();
+      hasRevoked = changed === null ? this.known.updateAll() : this.known.update(this.copy.update(changed));
       this.asOf = asOf;
     } catch (error) {
+      this.asOf = -1;
       log.error({ err: error }, `could not read the stored access keys: ${messageOf(error)}`);
       return false;
     }
-    if (this.known !== before && hasRevoked(before, this.known)) this.options.onKeyRevoked();
+    if (hasRevoked) this.options.onKeyRevoked();
     return true;
-  }
-
-  private snapshot(): Snapshot {
-    const valid = new Map<string, StoredKey>();
-    const corrupt: StoredKey[] = [];
-    const unopened: StoredKey[] = [];
-    const opened: AccessKey[] = [];
-    for (const row of this.copy.keys.values()) {
-      if (row.isCorrupt) corrupt.push(row);
-      if (this.isConfigured(row.name) || this.isOver(endOf(row)) || row.isDisabled) continue;
-      valid.set(row.name, row);
-      const key = this.open(row);
-      if (key) opened.push(key);
-      else if (!row.isCorrupt) unopened.push(row);
-    }
-    const keys = withParents(opened, valid, this.configured);
-    const secretHashOf = ({ name }: AccessKey) =>
-      (this.opened.get(valid.get(name) as StoredKey) as OpenedKey).secretHash;
-    return {
-      untilMs: Math.min(...keys.map(endOf)),
-      corrupt,
-      byName: new Map(keys.map((key) => [key.name, key])),
-      bySecret: Map.groupBy(keys, secretHashOf),
-      valid,
-      unopened,
-    };
   }
 
   /** Returns the access key with its secret, or null if that can't be decrypted. The key may be disabled. */
   open(row: StoredKey): AccessKey | null {
     const known = this.opened.get(row);
-    if (known !== undefined) return known?.key ?? null;
+    if (known !== undefined) return known;
     const key = this.decrypt(row);
-    this.opened.set(row, key && { key, secretHash: hash("sha256", key.secret) });
+    this.opened.set(row, key);
     return key;
   }
 
@@ -646,10 +605,6 @@ export class StoredKeys {
   private isConfigured(name: string): boolean {
     return this.configuredKey(name) !== undefined;
   }
-}
-
-function hasRevoked(before: Snapshot, after: Snapshot): boolean {
-  return [...before.byName.values()].some(({ name, secret }) => after.byName.get(name)?.secret !== secret);
 }
 
 function nameTaken(name: string): CaskError {
