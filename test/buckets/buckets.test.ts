@@ -1,5 +1,7 @@
 import { Buckets } from "../../src/buckets/buckets.ts";
+import { partsOf } from "../../src/metadata/internal-objects.ts";
 import type { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
+import type { ObjectLocation } from "../../src/peer/metadata-protocol.ts";
 import type { ChangesPart } from "../../src/peer/replication-protocol.ts";
 import { openMetadataStore } from "../conformance/metadata-store.ts";
 import { outcomeOf } from "../support/fakes/stub.ts";
@@ -143,4 +145,52 @@ test("corrupt notification rules refuse uploads, whose events would be lost, unt
   expect(upload()).toBe("DONT_KNOW");
   await buckets.set("photos", { eventRules });
   expect(upload()).toBeUndefined();
+});
+
+describe("the parts in a bucket with a quota", () => {
+  async function withQuota(quotaBytes: number) {
+    const metastore = await openMetadataStore(":memory:");
+    const buckets = new Buckets(metastore);
+    await buckets.set("photos", { quotaBytes });
+    const rowOf = (location: ObjectLocation, sizeBytes: number) => {
+      return { ...location, id: metastore.newId(), expiresMs: null, sizeBytes, details: '{"parts":[]}' };
+    };
+    const begin = async (bucket: string, name: string) => {
+      const upload = rowOf({ bucket, name }, 0);
+      await metastore.write("begin", upload);
+      return partsOf(upload.id);
+    };
+    const add = async (part: ObjectLocation, sizeBytes: number, through = metastore) => {
+      const row = rowOf(part, sizeBytes);
+      await through.write("publish", row.id, row);
+    };
+    return { metastore, buckets, begin, add };
+  }
+
+  test("are not added up for each new one, even if another bucket has more than the quota", async () => {
+    const { metastore, buckets, begin, add } = await withQuota(100);
+    await add((await begin("other", "large")).at("1"), 1_000);
+    const parts = await begin("photos", "film");
+    const sums = jest.spyOn(metastore.table, "unfinishedBytes");
+    for (let number = 1; number <= 100; number++) {
+      buckets.checkQuota(parts.at(`${number}`), 1);
+      await add(parts.at(`${number}`), 1);
+    }
+    expect(sums).toHaveBeenCalledTimes(1);
+    expect(outcomeOf(() => buckets.checkQuota(parts.at("101"), 1))).toBe("QUOTA_EXCEEDED");
+    expect(outcomeOf(() => buckets.checkQuota(parts.at("100"), 1))).toBeUndefined();
+  });
+
+  test("count when they arrive from a peer, and not after they have ended", async () => {
+    const { metastore, buckets, begin, add } = await withQuota(10);
+    const own = await begin("photos", "a");
+    const other = await begin("photos", "b");
+    buckets.checkQuota(own.at("1"), 10);
+    const peer = await openMetadataStore(":memory:");
+    await add(other.at("1"), 6, peer);
+    await metastore.apply(later(peer.changes(metastore.table.versionVector())));
+    expect(outcomeOf(() => buckets.checkQuota(own.at("1"), 5))).toBe("QUOTA_EXCEEDED");
+    await metastore.write("remove", other.bucket, other.at("1").name);
+    expect(outcomeOf(() => buckets.checkQuota(own.at("1"), 10))).toBeUndefined();
+  });
 });

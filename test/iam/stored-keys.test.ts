@@ -1,9 +1,14 @@
+import { Buckets } from "../../src/buckets/buckets.ts";
 import { readAccessKeys } from "../../src/core/access-key.ts";
+import { ignoring } from "../../src/core/errors.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import type { SealedKey } from "../../src/iam/iam-records.ts";
 import { IamRecords } from "../../src/iam/iam-records.ts";
 import { Seal } from "../../src/iam/seal.ts";
 import { LEASE_MS, StoredKeys } from "../../src/iam/stored-keys.ts";
+import { StoredPolicies } from "../../src/iam/stored-policies.ts";
+import type { Entry } from "../../src/metadata/store/record-rows.ts";
+import { ACCOUNT_KEY, parentIdOf } from "../../src/serving/rules/service-accounts.ts";
 import { openMetadataStore } from "../conformance/metadata-store.ts";
 import { Steps } from "../conformance/steps.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
@@ -66,6 +71,101 @@ test.each([1, 2])("a node that is cut off accepts no key after its removal, with
   network.apart = "";
   await step();
   expect(answers()).toEqual(["absent", "absent", "absent"]);
+});
+
+describe("after a change", () => {
+  const POLICY = (action: string) =>
+    JSON.stringify({
+      Version: "2012-10-17",
+      Statement: [{ Effect: "Allow", Action: action, Resource: "arn:aws:s3:::*" }],
+    });
+  afterEach(() => jest.restoreAllMocks());
+
+  test("no node reads or decrypts the access keys and policies that it does not concern", async () => {
+    const { network, nodes } = await openCluster(3);
+    const { keys } = nodes.a;
+    const policies = new StoredPolicies(keys);
+    for (let i = 0; i < 30; i++) {
+      await keys.add({ ...APP, name: `app${i}` });
+      await policies.put(`policy${i}`, POLICY("s3:GetObject"));
+    }
+    const changes = [
+      () => keys.add({ ...APP, name: "new" }),
+      () => keys.putUser("user", "secret-of-user", false),
+      () => policies.put("new", POLICY("s3:PutObject")),
+      () => policies.attach("user", ["new"], "attach"),
+      () => keys.setDisabled("app1", true),
+      () => keys.remove("app2"),
+      () => policies.remove("policy3"),
+      () => new Buckets(network.metastores.a).set("photos", { createdMs: 1 }),
+    ];
+    const authenticate = () => NAMES.map((name) => nodes[name].keys.named("app0")?.name);
+    authenticate();
+    const reads = NAMES.map((name) => jest.spyOn(network.metastores[name].table, "recordEntries"));
+    const decrypt = jest.spyOn(Seal.prototype, "decrypt");
+    for (const change of changes) {
+      await change();
+      expect(authenticate()).toEqual(["app0", "app0", "app0"]);
+    }
+    const read = reads.flatMap(({ mock }) => mock.results.flatMap(({ value }) => value.map(({ name }: Entry) => name)));
+    expect(read).toContain("keys/new");
+    expect(read.filter((name) => /^(keys\/app|policies\/policy)(0|[4-9]|\d\d)$/.test(name))).toEqual([]);
+    expect(decrypt.mock.calls.length).toBeLessThan(30);
+  });
+
+  test.each([1, 2])(
+    "each node has the keys and policies that it would read after a restart (seed %i)",
+    async (seed) => {
+      const { clock, network, nodes, step } = await openCluster(2);
+      /** A change that misses a node waits for the leases of that node. */
+      const finish = async (work: Promise<unknown>) => {
+        let isDone = false;
+        const done = work.finally(() => (isDone = true));
+        while (!isDone) await clock.advance(1_000);
+        await done;
+      };
+      const random = new SeededRandom(seed);
+      const anyOf = <T>(all: readonly T[]) => all[Math.floor(random.next() * all.length)] as T;
+      const stateOf = (keys: StoredKeys) => ({
+        rows: keys.localKeys().sort((a, b) => a.name.localeCompare(b.name)),
+        usable: keys.usable.sort((a, b) => a.name.localeCompare(b.name)),
+        policies: Object.fromEntries(keys.policyTexts),
+        policyIds: ["p", "q"].map((name) => keys.policyIdOf(name)),
+      });
+      let saved: SealedKey[] = [];
+      for (let round = 0; round < 50; round++) {
+        const { keys } = nodes[anyOf(["a", "b"] as const)];
+        const policies = new StoredPolicies(keys);
+        const name = anyOf(["x", "y"]);
+        const policy = anyOf(["p", "q"]);
+        const addAccount = async () => {
+          const account = { parent: name, parentId: await parentIdOf(keys, name) };
+          await keys.add({ name: `of-${name}`, ...ACCOUNT_KEY, account });
+        };
+        const change = anyOf<() => Promise<unknown>>([
+          () => keys.putUser(name, `secret-${random.hex(4)}`, false),
+          () => keys.setDisabled(name, random.next() < 0.5),
+          () => keys.remove(name),
+          addAccount,
+          () => policies.put(policy, POLICY(anyOf(["s3:GetObject", "s3:PutObject"]))),
+          () => policies.attach(name, [policy], anyOf(["attach", "only", "detach"] as const)),
+          () => keys.change((rows) => rows.removePolicy(policy)), // as through a node that missed an attachment
+          async () => (saved = keys.sealed()),
+          async () => saved.length > 0 && keys.restore(anyOf(saved), { replaces: true }),
+        ]);
+        network.apart = random.next() < 0.3 ? "c" : "";
+        await finish(change().catch(ignoring("BAD_REQUEST", "PRECONDITION_FAILED")));
+        if (network.apart === "") await finish(step());
+        for (const self of NAMES) {
+          const own = { metastore: network.metastores[self], replicator: network.replicators[self] };
+          const others = { view: () => network.viewOf(self), onKeyRevoked: jest.fn(), configured, secrets: ["old"] };
+          const restarted = new StoredKeys({ ...network.parts, ...own, ...others });
+          restarted.seals = nodes[self].keys.seals; // deriving them again would take long
+          expect(stateOf(nodes[self].keys)).toEqual(stateOf(restarted));
+        }
+      }
+    },
+  );
 });
 
 describe("a key with limits", () => {

@@ -151,3 +151,13 @@ test("an object that max_bytes evicts is reported, and its row is forgotten only
   ]);
   expect(node.table.version(id)).toBeNull();
 });
+
+test("new rules of one bucket make no node read those of another", async () => {
+  const { site, node, put } = await started();
+  await put("a");
+  const reads = site.nodes.map(({ table }) => jest.spyOn(table, "queuesOf"));
+  const eventRules = [{ id: "", arn: "one", target: "one", events: ["s3:ObjectCreated:*"], prefix: "", suffix: "" }];
+  await site.finish(node.objects.bucketRequests.set("other", { eventRules }));
+  await put();
+  for (const { mock } of reads) expect(new Set(mock.calls.flat())).toEqual(new Set(["other"]));
+});
