@@ -114,7 +114,7 @@ async function saveAndRemove(
       "This concerns only blobs that were stored by their hash. Back up again when these nodes are back or removed",
     );
   }
-  await terminal.result(result, lines.join("\n"));
+  await terminal.result(result, lines);
   const isPartial = problems > 0 || unverified !== undefined;
   if (isPartial) process.exitCode = 1;
   if (rules && isPartial) terminal.note("old snapshots stay, because they may have what this one lacks");
@@ -156,7 +156,7 @@ export async function runCheck(terminal: Terminal, from: string, options: CheckC
   if (snapshots.length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
   const read = `read ${formatCount(contents, "content")}, ${formatBytes(bytes)}`;
   const state = problems === 0 ? "all are intact" : `PROBLEMS: ${problems} (see above)`;
-  await terminal.result(result, [...snapshots, `${read}: ${state}`].join("\n"));
+  await terminal.result(result, [...snapshots, `${read}: ${state}`]);
   if (problems > 0) process.exitCode = 1;
 }
 
@@ -208,7 +208,7 @@ export async function runRestore(
       `left out ${formatCount(deleted, "blob")} that an operator has deleted; to restore one, lift its ban first`,
     );
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
-  await terminal.result(result, lines.join("\n"));
+  await terminal.result(result, lines);
   if (problems > 0) process.exitCode = 1;
 }
 
@@ -242,7 +242,7 @@ export async function runExport(
   ];
   if (escaped > 0) lines.push(`under an escaped name: ${escaped} (see above)`);
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
-  await terminal.result(result, lines.join("\n"));
+  await terminal.result(result, lines);
   if (problems > 0) process.exitCode = 1;
 }
 

@@ -63,9 +63,9 @@ export async function checkConfig(terminal: Terminal, options: CheckOptions, she
     settings: Object.fromEntries(rows.map(({ name, value }) => [name, value])),
     sources: Object.fromEntries(rows.map(({ name, source }) => [name, source])),
   };
-  const lines = [report(rows, commandName)];
+  const lines = report(rows, commandName);
   if (keysCount === 0) lines.push(NO_KEYS);
-  await terminal.result(result, lines.join("\n"));
+  await terminal.result(result, lines);
 }
 
 function lineWarnings({ warnings, foreignLines, quotedLines }: EnvFile): string[] {
@@ -102,8 +102,8 @@ function rowsOf(
   }));
 }
 
-function report(rows: readonly Row[], commandName: string): string {
-  if (rows.length === 0) return "valid: all settings have their defaults";
+function report(rows: readonly Row[], commandName: string): string[] {
+  if (rows.length === 0) return ["valid: all settings have their defaults"];
   const settings = table(rows.map(({ name, value, source, inWords = "" }) => [name, value, `(${source})`, inWords]));
-  return `${settings}\n${commandName === "node" ? "valid" : `valid for \`cask ${commandName}\``}`;
+  return [...settings, commandName === "node" ? "valid" : `valid for \`cask ${commandName}\``];
 }

@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import type { Cask } from "../client/cask-on-node.ts";
 import { systemCode } from "../core/errors.ts";
 import { formatBytes, formatSeconds } from "../core/format.ts";
+import { printable } from "../core/printable.ts";
 import type { WebhooksStatus } from "../protocol/events.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { post } from "./operations.ts";
@@ -89,11 +90,6 @@ function savedIn(file: string): Promise<string> {
   );
 }
 
-/** A name must not begin a line of its own, or control the terminal. */
-function printable(name: string): string {
-  return name.replaceAll(/\p{Cc}/gu, encodeURIComponent);
-}
-
 async function showWebhooks(cask: Cask, terminal: Terminal): Promise<void> {
   const status = await cask.requests.json<WebhooksStatus>(pathTo("webhooks"));
   const { targets, queues, problems } = status;
@@ -103,6 +99,6 @@ async function showWebhooks(cask: Cask, terminal: Terminal): Promise<void> {
   ]);
   for (const name of targets) if (!queues.some(({ target }) => target === name)) rows.push([name, "-", "no rule"]);
   const head = ["WEBHOOK", "BUCKET", "STATE", "BACKLOG", "OLDEST", "LAST ERROR"];
-  const text = rows.length > 0 ? table([head, ...rows.sort()]) : "there are no webhooks: set CASK_WEBHOOKS";
-  await terminal.result(status, [text, ...problems.map((problem) => `PROBLEM: ${problem}`)].join("\n"));
+  const text = rows.length > 0 ? table([head, ...rows.sort()]) : ["there are no webhooks: set CASK_WEBHOOKS"];
+  await terminal.result(status, [...text, ...problems.map((problem) => `PROBLEM: ${problem}`)]);
 }

@@ -5,6 +5,7 @@ import type { Cask, DownloadOptions, FileEntry } from "../client/cask-on-node.ts
 import { forEachOf } from "../core/async/concurrently.ts";
 import { CaskError, hasCode, ignoring, messageOf } from "../core/errors.ts";
 import { formatBytes, formatCount } from "../core/format.ts";
+import { quoted } from "../core/printable.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
 import { localTime, timeIn } from "./times.ts";
@@ -128,7 +129,9 @@ export async function removeFolder(cask: Cask, terminal: Terminal, given: string
   const ended = await clusterTime();
   // Without the times, it would also bring back what was deleted on purpose before or afterwards.
   if (begun && ended)
-    terminal.note(`cask undelete ${place} --since ${localTime(begun)} --until ${localTime(ended)} restores them`);
+    terminal.note(
+      `cask undelete ${quoted(place)} --since ${localTime(begun)} --until ${localTime(ended)} restores them`,
+    );
 }
 
 export interface Period {

@@ -12,7 +12,7 @@ import { DestinationClient } from "../import/destination.ts";
 import { importAll } from "../import/import.ts";
 import { Totals } from "../import/run.ts";
 import { SourceConnection } from "../import/source/connection.ts";
-import { Problems, printable } from "../takeover/problems.ts";
+import { Problems, shortLine } from "../takeover/problems.ts";
 import type { Terminal } from "./terminal.ts";
 
 const PROGRESS_EVERY_MS = 5_000;
@@ -38,7 +38,7 @@ export async function runImport(cask: Cask, terminal: Terminal, options: ImportC
   const limit = new RateLimit(bytesPerSecondOf(options), clock);
   const connection = new SourceConnection(address, region, clock);
   const totals = new Totals();
-  const print = (line: string) => terminal.note(printable(line));
+  const print = (line: string) => terminal.note(shortLine(line));
   const problems = new Problems((line) => print(`${isDryRun ? "Would leave out" : "Left out"}: ${line}`));
 
   let readBytes = 0;
@@ -90,7 +90,7 @@ export async function runImport(cask: Cask, terminal: Terminal, options: ImportC
     ...(isDryRun ? forecastOf(totals) : summaryOf(totals)),
     ...verdictOf(totals, problems.count, isDryRun),
   ];
-  await terminal.result({ ...totals, problems: problems.count }, lines.join("\n"));
+  await terminal.result({ ...totals, problems: problems.count }, lines);
   if (problems.count > 0 || totals.surplus > 0 || totals.differences > 0) process.exitCode = 1;
 }
 

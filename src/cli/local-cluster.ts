@@ -4,7 +4,7 @@ import path from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Environment } from "../config/config.ts";
 import { SystemClock } from "../core/async/clock.ts";
-import { CaskError, messageOf } from "../core/errors.ts";
+import { type CaskError, MultilineError, messageOf } from "../core/errors.ts";
 import { silentLogger } from "../core/log.ts";
 import { programFile } from "../core/program-files.ts";
 import { localHost } from "../launch/planner.ts";
@@ -80,7 +80,7 @@ function nodeOf({ planned }: Child): LocalNode {
 function didNotStart(child: Child): CaskError {
   const node = nodeOf(child);
   const how = child.process?.signalCode ?? `exit code ${child.process?.exitCode}`;
-  return new CaskError("INTERNAL", `the node at ${node.url} did not start (${how}):\n${lastLines(node)}`);
+  return new MultilineError("INTERNAL", `the node at ${node.url} did not start (${how}):\n${lastLines(node)}`);
 }
 
 function localNode(settings: Environment, env: Environment): LocalNode {

@@ -5,6 +5,7 @@ import { SERVER_FLAGS } from "../config/minio/command-line.ts";
 import { backupPasswordIn, readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
+import { quotedPath } from "../core/printable.ts";
 import { encodingWarning } from "../core/text.ts";
 import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
@@ -79,7 +80,7 @@ export function program(env: Environment = environment()): Command {
   cask
     .command("completion <shell>")
     .description("print the completion script for bash, zsh or fish")
-    .action((shell) => terminal().result({ shell }, completion(cask, shell)));
+    .action((shell) => terminal().result({ shell }, completion(cask, shell).split("\n")));
   groupCommands(cask);
   return cask;
 }
@@ -113,10 +114,10 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
       if (byHash) return putBlobs(client(), terminal(), files);
       const to = files.at(-1) as string;
       if (files.length > 1 && to.includes("/")) return put(client(), terminal(), files.slice(0, -1), to);
-      const example = `cask put ${files.join(" ")}`;
+      const paths = files.map(quotedPath).join(" ");
       throw new CaskError(
         "BAD_REQUEST",
-        `say where to store it: ${example} <bucket>/, or cask put --by-hash ${files.join(" ")}`,
+        `say where to store it: cask put ${paths} <bucket>/, or cask put --by-hash ${paths}`,
       );
     });
   addReading(cask, { terminal, client, admin });

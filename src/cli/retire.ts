@@ -44,6 +44,6 @@ export async function retire(cask: Cask, terminal: Terminal, name: string, optio
   progress = await withUncheckedStorage(cask, progress, clock.nowMs() - begunMs);
   const isDone = progress.state === "done";
   const advice = `${name} is not retired yet. Don't switch it off, and run this command again`;
-  await terminal.result(progress, isDone ? progress.text : `${progress.text}\n${advice}`);
+  await terminal.result(progress, isDone ? progress.text : [progress.text, advice]);
   return isDone;
 }

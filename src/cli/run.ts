@@ -3,9 +3,11 @@ import { establishTrust, serversIn } from "../config/trust.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { withSourceLines } from "../core/stack-traces.ts";
-import { exitWhenOutputFails } from "./output.ts";
+import { exitWhenOutputFails, linesOfError, printLines } from "./output.ts";
 import { program } from "./program.ts";
 import { withServerHint } from "./usual-node.ts";
+
+const STACK_LINE = /\n(?= {4}at )/;
 
 export async function run(argv: readonly string[]): Promise<void> {
   keepYoungGenerationSmall();
@@ -17,7 +19,8 @@ export async function run(argv: readonly string[]): Promise<void> {
   } catch (error) {
     const hasToken = Boolean(cask.opts()["token"] ?? environment()["CASK_TOKEN"]);
     const text = error instanceof CaskError ? explained(error, hasToken) : stackOf(error);
-    process.stderr.write(`cask: ${withSourceLines(String(text))}\n`);
+    const report = `cask: ${withSourceLines(String(text))}`;
+    printLines(process.stderr, error instanceof CaskError ? linesOfError(error, report) : report.split(STACK_LINE));
     process.exitCode = 1;
   }
 }
@@ -32,7 +35,7 @@ function trustAuthorities(argv: readonly string[]): void {
   try {
     establishTrust(env["CASK_SSL_CA"]?.trim() || undefined, servers);
   } catch (error) {
-    process.stderr.write(`cask: CASK_SSL_CA is ignored: ${messageOf(error)}\n`);
+    printLines(process.stderr, `cask: CASK_SSL_CA is ignored: ${messageOf(error)}`);
     establishTrust(undefined, servers);
   }
 }

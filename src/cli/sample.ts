@@ -19,13 +19,16 @@ export async function trySample(terminal: Terminal, urls: readonly string[]): Pr
   const [first, other = first] = urls as [string, string?];
   try {
     const { key, copies } = await store(first);
-    terminal.note(`\nStored a sample at ${first}: ${formatCount(copies, "replica")}, key ${key}`);
+    terminal.note(["", `Stored a sample at ${first}: ${formatCount(copies, "replica")}, key ${key}`]);
     const fetched = await (await send(other, `/file/${key}`))?.text();
     if (fetched !== SAMPLE) throw new CaskError("INTERNAL", `${other} returned different bytes than were stored`);
     terminal.note(`Fetched it from ${other}: ${JSON.stringify(fetched)}`);
   } catch (error) {
     const isFull = error instanceof CaskError && error.code === "NO_SPACE";
-    terminal.note(`\nwarning: the nodes run, but the sample failed: ${isFull ? NO_SPACE_ADVICE : messageOf(error)}`);
+    terminal.note([
+      "",
+      `warning: the nodes run, but the sample failed: ${isFull ? NO_SPACE_ADVICE : messageOf(error)}`,
+    ]);
   }
 }
 

@@ -7,6 +7,7 @@ import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
 import { runDrive, runServer } from "../launch/run-server.ts";
 import { EXIT, exitCodeOfRefusal } from "../node/exit-codes.ts";
 import { SUPERVISED } from "../node/supervised.ts";
+import { linesOfError, printLines } from "./output.ts";
 
 /** The errors with which a server refuses to start. */
 const EXIT_CODES: Partial<Record<CaskError["code"], number>> = {
@@ -25,14 +26,14 @@ export async function server(args: readonly string[]): Promise<void> {
     if (flags["dry-run"]) {
       keepYoungGenerationSmall();
       const { dryRun } = await import("../takeover/dry-run.ts");
-      return await dryRun(args, env, (line) => process.stdout.write(`${line}\n`));
+      return await dryRun(args, env, (line) => printLines(process.stdout, line));
     }
     const level = flags.quiet ? "warn" : "info";
     await runServer(args, env, createLogger({ level, ring: new LogRing() }));
   } catch (error) {
     const exitCode = error instanceof CaskError ? EXIT_CODES[error.code] : undefined;
     if (exitCode === undefined) throw error;
-    process.stderr.write(`${messageOf(error)}\n`);
+    printLines(process.stderr, linesOfError(error, messageOf(error)));
     process.exitCode = exitCode === EXIT.badConfig ? exitCodeOfRefusal(error) : exitCode;
   }
 }

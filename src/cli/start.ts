@@ -1,6 +1,7 @@
 import type { Environment } from "../config/config.ts";
 import { withLocalSecret } from "../config/local-secret.ts";
 import { formatCount } from "../core/format.ts";
+import { quoted } from "../core/printable.ts";
 import { planLocalNodes } from "../launch/start-plan.ts";
 import { LocalCluster, type LocalNode, lastLines } from "./local-cluster.ts";
 import type { Terminal } from "./terminal.ts";
@@ -49,7 +50,7 @@ export async function start(
     warnOfProxy(terminal, cluster.nodes, env);
     const addresses = cluster.nodes.map(({ url, s3Url }) => ({ url, s3_url: s3Url }));
     const secretFile = settings[0]?.["CASK_CLUSTER_SECRET_FILE"];
-    await terminal.result({ nodes: addresses }, instructions(cluster.nodes, hasKeys, secretFile));
+    await terminal.result({ nodes: addresses }, instructions(cluster.nodes, hasKeys, secretFile).split("\n"));
     await stopped;
   } finally {
     await cluster.stop();
@@ -58,7 +59,7 @@ export async function start(
 
 function reportEnd(terminal: Terminal, { running }: LocalCluster, node: LocalNode): void {
   const urls = running.map(({ url }) => url).join(" and ");
-  terminal.note(`\nThe node at ${node.url} ended. The last lines of its log:\n${lastLines(node)}`);
+  terminal.note(["", `The node at ${node.url} ended. The last lines of its log:`, ...lastLines(node).split("\n")]);
   terminal.note(
     `${urls ? `Still running: ${urls}` : "No node is left"}. To start the node again, press Ctrl-C and repeat the command.`,
   );
@@ -69,7 +70,10 @@ function warnOfMove(terminal: Terminal, nodes: readonly LocalNode[], takenPorts:
   if (takenPorts.size === 0) return;
   const ports = [...takenPorts].sort((a, b) => a - b).join(", ");
   const subject = takenPorts.size === 1 ? `port ${ports} is` : `ports ${ports} are`;
-  terminal.note(`\nwarning: ${subject} taken, so the nodes have moved. In the README's examples, use these addresses:`);
+  terminal.note([
+    "",
+    `warning: ${subject} taken, so the nodes have moved. In the README's examples, use these addresses:`,
+  ]);
   for (const { url, s3Url } of nodes) terminal.note(`  ${url}  (S3 at ${s3Url})`);
 }
 
@@ -80,8 +84,11 @@ function warnOfProxy(terminal: Terminal, [first]: readonly LocalNode[], env: Env
   const { hostname } = new URL(first.url);
   const exempt = (env["no_proxy"] || env["NO_PROXY"] || "").split(/[\s,]+/).filter(Boolean);
   if (exempt.includes("*") || exempt.includes(hostname)) return;
-  terminal.note(`\nwarning: ${variable} names a proxy, which may not reach the nodes. Before you use a client, run:`);
-  terminal.note(`  export no_proxy='${[...exempt, hostname].join()}'`);
+  terminal.note([
+    "",
+    `warning: ${variable} names a proxy, which may not reach the nodes. Before you use a client, run:`,
+  ]);
+  terminal.note(`  export no_proxy=${quoted([...exempt, hostname].join())}`);
 }
 
 function instructions(nodes: readonly LocalNode[], hasKeys: boolean, secretFile: string | undefined): string {
@@ -93,13 +100,13 @@ function instructions(nodes: readonly LocalNode[], hasKeys: boolean, secretFile:
   const curl = hasKeys ? "curl -u NAME:SECRET" : "curl";
   return `
 Store an object${isCluster ? " on one node, and fetch it from another" : ", and fetch it"}:
-  ${curl} -T README.md ${first.url}/files/docs/
-  ${curl} ${last.url}/files/docs/README.md
+  ${curl} -T README.md ${quoted(`${first.url}/files/docs/`)}
+  ${curl} ${quoted(`${last.url}/files/docs/README.md`)}
 The same with any S3 client and ${hasKeys ? "an access key" : "any credentials"}:
   export AWS_ACCESS_KEY_ID=${id} AWS_SECRET_ACCESS_KEY=${key} AWS_DEFAULT_REGION=us-east-1
-  aws --endpoint-url ${first.s3Url} s3 mb s3://photos
-  aws --endpoint-url ${first.s3Url} s3 cp README.md s3://photos/
-  aws --endpoint-url ${last.s3Url} s3 ls s3://photos/
+  aws --endpoint-url ${quoted(first.s3Url)} s3 mb s3://photos
+  aws --endpoint-url ${quoted(first.s3Url)} s3 cp README.md s3://photos/
+  aws --endpoint-url ${quoted(last.s3Url)} s3 ls s3://photos/
 In a browser: ${first.url}/${secretFile === undefined ? "" : ` (the secret for changes is in ${secretFile})`}
 Press Ctrl-C to stop. The data stays.`;
 }

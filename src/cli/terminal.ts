@@ -3,6 +3,8 @@ import { createInterface } from "node:readline";
 import { Presets, SingleBar } from "cli-progress";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
+import { printable } from "../core/printable.ts";
+import { type Lines, printJson, printLines } from "./output.ts";
 
 const SEARCH_NOTE_EVERY_MS = 2_000;
 
@@ -16,19 +18,19 @@ export class Terminal {
   }
 
   /** Prints a result. Resolves when the reader of a pipe has room for more. */
-  async result(json: object, text: string): Promise<void> {
-    const line = this.isJson ? JSON.stringify(json) : text;
-    if (!process.stdout.write(`${line}\n`)) await once(process.stdout, "drain");
+  async result(json: object, text: Lines): Promise<void> {
+    const hasRoom = this.isJson ? printJson(process.stdout, json) : printLines(process.stdout, text);
+    if (!hasRoom) await once(process.stdout, "drain");
   }
 
-  note(text: string): void {
-    process.stderr.write(`${text}\n`);
+  note(text: Lines): void {
+    printLines(process.stderr, text);
   }
 
   /** Rejects with BAD_REQUEST if no person can answer. */
   async confirm(question: string): Promise<boolean> {
     if (!process.stdin.isTTY) throw new CaskError("BAD_REQUEST", `${question} Without a terminal, agree with --yes`);
-    process.stderr.write(`${question} [y/N] `);
+    process.stderr.write(`${printable(question)} [y/N] `);
     const lines = createInterface({ input: process.stdin });
     const { value = "" } = await lines[Symbol.asyncIterator]().next();
     lines.close();
@@ -50,7 +52,10 @@ export class Terminal {
   /** Shows a bar while `work` runs, if a person is watching. `total`: null if it is unknown. */
   async progress<T>(name: string, total: number | null, work: (advance: (done: number) => void) => Promise<T>) {
     const format = total === null ? "{name}  {size}" : "{name} {bar} {percentage} %  {size}  {eta_formatted} left";
-    const size = (done: number) => ({ name: name.slice(-40).padEnd(20), size: `${(done / 1e6).toFixed(1)} MB` });
+    const size = (done: number) => ({
+      name: printable(name).slice(-40).padEnd(20),
+      size: `${(done / 1e6).toFixed(1)} MB`,
+    });
     const options = { format, clearOnComplete: true, hideCursor: true, barsize: 30, stream: process.stderr };
     const bar = new SingleBar(options, Presets.rect);
     bar.start(total || 1, 0, size(0)); // prints nothing unless it is a terminal
@@ -63,14 +68,12 @@ export class Terminal {
 }
 
 /** Returns lines with aligned columns. */
-export function table(rows: ReadonlyArray<readonly string[]>): string {
+export function table(rows: ReadonlyArray<readonly string[]>): string[] {
   const widths = (rows[0] ?? []).map((_cell, i) => Math.max(...rows.map((row) => (row[i] ?? "").length)));
-  return rows
-    .map((row) =>
-      row
-        .map((cell, i) => cell.padEnd(widths[i] as number))
-        .join("  ")
-        .trimEnd(),
-    )
-    .join("\n");
+  return rows.map((row) =>
+    row
+      .map((cell, i) => cell.padEnd(widths[i] as number))
+      .join("  ")
+      .trimEnd(),
+  );
 }

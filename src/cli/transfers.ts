@@ -8,6 +8,7 @@ import type { Content } from "../client/upload.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import { isKey } from "../core/key.ts";
+import { printable, quoted, quotedPath } from "../core/printable.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -35,7 +36,10 @@ export async function sourceOf(path: string): Promise<UploadSource> {
     throw new CaskError("BAD_REQUEST", `cannot read ${path}: ${messageOf(error)}`, error);
   });
   if (stats.isDirectory())
-    throw new CaskError("BAD_REQUEST", `${path} is a folder: store it in a bucket, such as cask put ${path} <bucket>/`);
+    throw new CaskError(
+      "BAD_REQUEST",
+      `${path} is a folder: store it in a bucket, such as cask put ${quotedPath(path)} <bucket>/`,
+    );
   const name = basename(path);
   if (!stats.isFile() || stats.size === 0) return { name, content: createReadStream(path), sizeBytes: null };
   const blob = await openAsBlob(path); // fails if the file changes, but has its size only modulo 4 GiB
@@ -85,7 +89,8 @@ export async function get(
   earlier: DownloadOptions = {},
 ): Promise<void> {
   const { bucket, name } = placeIn(from);
-  if (!isKey(from) && name === "") throw new CaskError("BAD_REQUEST", `name an object: cask get ${bucket}/<key>`);
+  if (!isKey(from) && name === "")
+    throw new CaskError("BAD_REQUEST", `name an object: cask get ${quoted(bucket)}/<key>`);
   const target = to === "-" ? null : await targetOf(to, isKey(from) ? from.slice(5) : basename(name));
   const response = await (isKey(from) ? cask.fetch(from) : cask.bucket(bucket).get(name, earlier));
   if (!response?.body) {
@@ -167,7 +172,9 @@ export async function remove(cask: Cask, terminal: Terminal, files: readonly str
       const { nodes } = await cask.requests.json<{ nodes: number }>(pathTo("file", file), { method: "DELETE" });
       await terminal.result({ deleted: file, nodes }, `permanently deleted ${file} on all nodes`);
     } else if (await cask.bucket(bucket).delete(name)) {
-      await terminal.result({ deleted: file }, `deleted ${file} (cask undelete ${file} restores it)`);
+      const undo = `cask undelete ${quoted(file)}`;
+      const advice = printable(undo) === undo ? ` (${undo} restores it)` : "";
+      await terminal.result({ deleted: file }, `deleted ${file}${advice}`);
     } else if (name.endsWith("/")) throw new CaskError("NOT_FOUND", `there is no object ${file}: -r deletes a folder`);
     else throw notFound(file);
   }

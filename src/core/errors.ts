@@ -169,3 +169,6 @@ export function fieldsOf(error: unknown): Readonly<Record<string, unknown>> {
 export function withAddress(baseUrl: string, message: string): string {
   return message.startsWith(`${baseUrl}:`) ? message : `${baseUrl}: ${message}`;
 }
+
+/** Its message has several lines. The CLI shows other errors as one line, so that an object key can't forge a line. */
+export class MultilineError extends CaskError {}

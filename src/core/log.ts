@@ -6,6 +6,7 @@ import { type DestinationStream, type Logger as PinoLogger, type LoggerOptions a
 import { CaskError, messageOf, systemCode } from "./errors.ts";
 import { shortenKeys } from "./key.ts";
 import { LogRepeats } from "./log-repeats.ts";
+import { printable, printableJson } from "./printable.ts";
 import { withSourceLines } from "./stack-traces.ts";
 
 /** Lines shown at `/log/`. */
@@ -142,7 +143,7 @@ const COLOURS: Readonly<Record<string, "red" | "yellow" | "green">> = {
 export function readableLine(json: string): string {
   const { level, time, msg, rest } = partsOf(json);
   const shown = styleText(COLOURS[level] ?? "gray", level.padEnd(5));
-  return `${time.slice(11, 19)} ${shown} ${msg}${rest === "" ? "" : `  ${styleText("gray", rest)}`}\n`;
+  return `${time.slice(11, 19)} ${shown} ${printable(msg)}${rest === "" ? "" : `  ${styleText("gray", printableJson(rest))}`}\n`;
 }
 
 /** Splits a JSON log line for display. Drops the process id and the host name, which only log collectors need. */

@@ -1,5 +1,6 @@
 import type { AccessKey } from "../core/access-key.ts";
 import { placesByRight } from "../core/grants.ts";
+import { quoted } from "../core/printable.ts";
 import type { ListedKey } from "../iam/stored-keys.ts";
 
 /** An access key with its expiry as a date. `ends` is omitted if the key works until it is removed. */
@@ -49,5 +50,5 @@ export function oldSecretAdvice(isNeeded: boolean): string {
 }
 
 export function missingBucketAdvice(bucket: string): string {
-  return `The bucket ${bucket} does not exist yet. S3 clients need it: create it with "cask mb ${bucket}".`;
+  return `The bucket ${bucket} does not exist yet. S3 clients need it: create it with "cask mb ${quoted(bucket)}".`;
 }

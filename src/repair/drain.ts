@@ -5,6 +5,7 @@ import { groupsOf } from "../core/groups.ts";
 import type { Key } from "../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../core/key-range.ts";
 import { REPAIR_BATCH_COUNT, VOUCH_BYTES_MAX } from "../core/limits.ts";
+import { quoted } from "../core/printable.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { isShortOf } from "../core/space-policy.ts";
@@ -100,7 +101,7 @@ export class Drain {
     const { vouched, lacking } = this;
     if (since === null) return { state: "no", since: null, keys, vouched: 0, lacking: 0, text: "not draining" };
     const text = this.done
-      ? `all blobs have enough replicas on other nodes. Shut this node down. If you ran "cask retire", the cluster then removes it. Otherwise run "cask remove ${this.options.view().self}"`
+      ? `all blobs have enough replicas on other nodes. Shut this node down. If you ran "cask retire", the cluster then removes it. Otherwise run "cask remove ${quoted(this.options.view().self)}"`
       : `${vouched} of ${keys} blobs have ${this.options.view().replication} confirmed replicas on other nodes${this.waitingFor()}`;
     const state = this.done ? "done" : "draining";
     return { state, since: new Date(since).toISOString(), keys, vouched, lacking, text };

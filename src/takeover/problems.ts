@@ -4,6 +4,7 @@ import * as v from "valibot";
 import { cannotStart } from "../config/minio/variables.ts";
 import { type CaskError, fieldsOf, messageOf, systemCode } from "../core/errors.ts";
 import { formatCount, formatNumber } from "../core/format.ts";
+import { printable } from "../core/printable.ts";
 import { S3Error } from "../s3/errors.ts";
 
 const SHOWN_MAX_COUNT = 200;
@@ -42,7 +43,7 @@ export class Problems {
   }
 
   add(subject: string, error: unknown): void {
-    const line = printable(`${subject}: ${(error instanceof S3Error && error.advice) || messageOf(error)}`);
+    const line = shortLine(`${subject}: ${(error instanceof S3Error && error.advice) || messageOf(error)}`);
     const advice = error instanceof Blocker ? error.advice : adviceForSystem(error);
     if (this.count++ < SHOWN_MAX_COUNT || (advice && !this.blockers.has(advice))) this.lines.push(line);
     if (advice) this.blockers.add(advice);
@@ -86,9 +87,9 @@ export function refusal(folder: string, why: string): CaskError {
   return cannotStart(`it can't take over the MinIO volume ${folder}, and has changed none of MinIO's files. ${why}`);
 }
 
-/** Names in a volume must not forge lines or control the terminal. */
-export function printable(text: string): string {
-  return text.slice(0, LINE_MAX_CHARS).replaceAll(/\p{Cc}/gu, encodeURIComponent);
+/** Names in a volume must not forge lines, flood the log or control the terminal. */
+export function shortLine(text: string): string {
+  return printable(text.slice(0, LINE_MAX_CHARS));
 }
 
 /** Returns a parser whose errors never repeat a value, which may be a secret. */

@@ -14,7 +14,7 @@ import { readBuckets, type SourceBucket } from "./buckets.ts";
 import { readConfig } from "./content.ts";
 import { readIam, type SourceIam } from "./iam.ts";
 import { objectsOf } from "./objects.ts";
-import { Blocker, jsonParser, type Problems, printable, refusal, unsupportedFormat } from "./problems.ts";
+import { Blocker, jsonParser, type Problems, refusal, shortLine, unsupportedFormat } from "./problems.ts";
 import type { Volume } from "./volume.ts";
 
 /** The row, its indexes and the footer of one version. */
@@ -51,7 +51,7 @@ export function assertSingleDrive(volume: Volume): void {
   try {
     const { format } = formatIn(volume.read(`${MINIO_FOLDER}/format.json`, MIB));
     if (format === "xl-single") return;
-    what = format === "xl" ? "It is one of several drives" : `It has the format "${printable(format)}"`;
+    what = format === "xl" ? "It is one of several drives" : `It has the format "${shortLine(format)}"`;
   } catch (error) {
     what = `It has an unknown format (${MINIO_FOLDER}/format.json: ${messageOf(error)})`;
   }
@@ -68,7 +68,7 @@ export async function readSetup(volume: Volume, config: Config, problems: Proble
   }
   const buckets = await readBuckets(volume, config, problems);
   if (config.CASK_TRUSTED_PROXIES.length === 0) notes.push(...addressRuleNotes(buckets, iam));
-  return { iam, notes: notes.map(printable), buckets };
+  return { iam, notes: notes.map(shortLine), buckets };
 }
 
 async function checkServerConfig(volume: Volume): Promise<void> {

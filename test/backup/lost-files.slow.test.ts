@@ -40,8 +40,10 @@ afterEach(async () => {
 /** Returns what the command prints, and its exit code unless that is 0. */
 async function cask(line: string): Promise<string> {
   const lines: string[] = [];
-  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push(text));
-  jest.spyOn(Terminal.prototype, "result").mockImplementation(async (_json, text) => void lines.push(text));
+  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push([text].flat().join("\n")));
+  jest
+    .spyOn(Terminal.prototype, "result")
+    .mockImplementation(async (_json, text) => void lines.push([text].flat().join("\n")));
   const words = line.replace("TARGET", target).split(" ");
   await program({ CASK_URL: node.url, CASK_TOKEN: TOKEN }).parseAsync(words, { from: "user" });
   if (process.exitCode) lines.push(`exit ${process.exitCode}`);

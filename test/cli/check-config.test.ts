@@ -1,6 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkConfig } from "../../src/cli/check-config.ts";
+import type { Lines } from "../../src/cli/output.ts";
 import type { Terminal } from "../../src/cli/terminal.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { opened } from "../support/machines/opened.ts";
@@ -21,7 +22,7 @@ async function check(content: string, as?: string): Promise<string> {
   const lines: string[] = [];
   const note = (text: string) => void lines.push(text);
   await checkConfig(
-    stub<Terminal>({ note, result: async (_json: object, text: string) => note(text) }),
+    stub<Terminal>({ note, result: async (_json: object, text: Lines) => note([text].flat().join("\n")) }),
     { file, ...(as && { as }) },
     {},
   );

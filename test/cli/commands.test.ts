@@ -33,10 +33,10 @@ afterAll(() => node.stop());
 /** Returns what the command prints, and its exit code unless that is 0. */
 async function cask(line: string): Promise<string> {
   const lines: string[] = [];
-  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push(text));
+  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push([text].flat().join("\n")));
   jest.spyOn(Terminal.prototype, "result").mockImplementation(async (_json, text) => {
     await settle(); // a slow reader
-    lines.push(text);
+    lines.push([text].flat().join("\n"));
   });
   await program({ CASK_URL: node.url, CASK_TOKEN: "secret-of-boss" }).parseAsync(line.split(" "), { from: "user" });
   if (process.exitCode) lines.push(`exit ${process.exitCode}`);

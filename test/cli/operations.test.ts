@@ -1,4 +1,5 @@
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "../../src/cli/operations.ts";
+import type { Lines } from "../../src/cli/output.ts";
 import { retire } from "../../src/cli/retire.ts";
 import { type Terminal, table } from "../../src/cli/terminal.ts";
 import type { Cask } from "../../src/client/cask-on-node.ts";
@@ -17,7 +18,7 @@ function setUp(answers: unknown[]) {
     return answer;
   };
   const terminal = {
-    result: async (_json: object, text: string) => void printed.push(text),
+    result: async (_json: object, text: Lines) => void printed.push([text].flat().join("\n")),
     note: (text: string) => void notes.push(text),
   };
   return {
@@ -38,8 +39,8 @@ test("aligns columns", () => {
       ["bb", "c", ""],
       ["d", "e", "f"],
     ]),
-  ).toBe("A   LONG\nbb  c\nd   e     f");
-  expect(table([])).toBe("");
+  ).toEqual(["A   LONG", "bb  c", "d   e     f"]);
+  expect(table([])).toEqual([]);
 });
 
 test.each([
@@ -230,7 +231,9 @@ test("a command fails if its result can't be written", async () => {
     text: "draining",
   });
   const cask = stub<Cask>({ requests: { json } });
-  const terminal = stub<Terminal>({ result: (_json: object, text: string) => Promise.reject(new Error(text)) });
+  const terminal = stub<Terminal>({
+    result: (_json: object, text: Lines) => Promise.reject(new Error([text].flat().join("\n"))),
+  });
   await expect(showStatus(cask, terminal)).rejects.toThrow("note: a: slow");
   await expect(drain(cask, terminal, {})).rejects.toThrow("draining");
   await expect(purge(cask, terminal)).rejects.toThrow("on 1 node");

@@ -3,6 +3,7 @@ import { EventEmitter } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { SingleBar } from "cli-progress";
 import { LocalCluster, lastLines } from "../../src/cli/local-cluster.ts";
+import type { Lines } from "../../src/cli/output.ts";
 import { start } from "../../src/cli/start.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
@@ -131,8 +132,8 @@ test.each([
   const lines: string[] = [];
   const printed = Promise.withResolvers<string>();
   const terminal = stub<Terminal>({
-    note: (text: string) => lines.push(text),
-    result: (_json: object, text: string) => printed.resolve(text),
+    note: (text: Lines) => lines.push([text].flat().join("\n")),
+    result: (_json: object, text: Lines) => printed.resolve([text].flat().join("\n")),
   });
   writeFileSync(`${root}/a.log`, "its last line");
   const done = start(
@@ -215,7 +216,7 @@ describe("cask start", () => {
     const { note, done } = begin();
     await done;
     expect(note.mock.calls.slice(-2)).toEqual([
-      ["\nStored a sample at http://127.0.0.1:8080: 2 replicas, key K"],
+      [["", "Stored a sample at http://127.0.0.1:8080: 2 replicas, key K"]],
       ['Fetched it from http://127.0.0.1:8081: "Hello from cask\\n"'],
     ]);
     answerWith("other bytes");
@@ -233,13 +234,13 @@ describe("cask start", () => {
 
   test.each([
     [{ http_proxy: "http://proxy" }, "127.0.0.1"],
-    [{ HTTP_PROXY: "http://proxy", NO_PROXY: "localhost, .example.org" }, "localhost,.example.org,127.0.0.1"],
+    [{ HTTP_PROXY: "http://proxy", NO_PROXY: "localhost, .example.org" }, "'localhost,.example.org,127.0.0.1'"],
     [{ HTTP_PROXY: "http://proxy", NO_PROXY: "localhost,127.0.0.1" }, undefined],
     [{ all_proxy: "http://proxy", no_proxy: "*" }, undefined],
     [{ http_proxy: "" }, undefined],
   ])("with %j, the advised no_proxy is %s", async (env, advised) => {
     answerWith("Hello from cask\n");
-    expect(/export no_proxy='(.*)'/.exec(await notesOf(begin(env)))?.[1]).toBe(advised);
+    expect(/export no_proxy=(\S+)/.exec(await notesOf(begin(env)))?.[1]).toBe(advised);
   });
 
   test("prints no instructions after Ctrl-C while it waits for the nodes", async () => {

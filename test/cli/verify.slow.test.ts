@@ -63,7 +63,7 @@ async function verify(args: string[] = [], url = node.url) {
   jest.spyOn(Terminal.prototype, "note").mockImplementation(() => undefined);
   jest.spyOn(Terminal.prototype, "result").mockImplementation(async (json, text) => {
     results.push(json);
-    lines.push(text);
+    lines.push([text].flat().join("\n"));
   });
   await program({ CASK_URL: url, CASK_CLUSTER_SECRET: SECRET }).parseAsync(["verify", ...args], { from: "user" });
   const exitCode = process.exitCode ?? 0;

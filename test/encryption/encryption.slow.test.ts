@@ -74,8 +74,10 @@ afterEach(async () => {
 
 async function cask(...words: string[]): Promise<string> {
   const lines: string[] = [];
-  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push(text));
-  jest.spyOn(Terminal.prototype, "result").mockImplementation(async (_json, text) => void lines.push(text));
+  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push([text].flat().join("\n")));
+  jest
+    .spyOn(Terminal.prototype, "result")
+    .mockImplementation(async (_json, text) => void lines.push([text].flat().join("\n")));
   await program({ CASK_URL: node?.url, CASK_TOKEN: "secret-of-boss" }).parseAsync(words, { from: "user" });
   process.exitCode = undefined;
   return lines.join("\n");

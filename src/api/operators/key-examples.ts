@@ -1,6 +1,7 @@
 import { s3AddressOf } from "../../console/routes.ts";
 import type { AccessKey } from "../../core/access-key.ts";
 import { grantsOf } from "../../core/grants.ts";
+import { quoted } from "../../core/printable.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
 /** Returns lines to paste, by the name of the program. Those for S3 need CASK_S3_API_PORT. */
@@ -16,26 +17,22 @@ export function examplesFor(
   const credentials = key.isUser
     ? `-u ${quoted(`${name}:${secret}`)}`
     : `-H ${quoted(`Authorization: Bearer ${secret}`)}`;
-  const curl = `curl ${credentials} ${address}/files/${bucket}`;
+  const curl = `curl ${credentials} ${quoted(`${address}/files/${bucket}`)}`;
   const endpoint = s3AddressOf({ cluster, settings }, address);
   if (endpoint === null) return { curl };
+  const remote = name.replaceAll(/^-|[^\w.-]/g, "_"); // rclone restricts the names of remotes
   return {
-    "aws-cli": `export AWS_ACCESS_KEY_ID=${name} AWS_SECRET_ACCESS_KEY=${quoted(secret)} AWS_DEFAULT_REGION=us-east-1
-aws --endpoint-url ${endpoint} s3 ls ${quoted(`s3://${bucketAndPrefix}`)}`,
-    rclone: `rclone config create ${name} s3 provider=Other endpoint=${endpoint} \\
-  access_key_id=${name} secret_access_key=${quoted(secret)}
-rclone lsf ${quoted(`${name}:${bucketAndPrefix}`)}`,
+    "aws-cli": `export AWS_ACCESS_KEY_ID=${quoted(name)} AWS_SECRET_ACCESS_KEY=${quoted(secret)} AWS_DEFAULT_REGION=us-east-1
+aws --endpoint-url ${quoted(endpoint)} s3 ls ${quoted(`s3://${bucketAndPrefix}`)}`,
+    rclone: `rclone config create ${remote} s3 provider=Other endpoint=${quoted(endpoint)} \\
+  access_key_id=${quoted(name)} secret_access_key=${quoted(secret)}
+rclone lsf ${quoted(`${remote}:${bucketAndPrefix}`)}`,
     "AWS SDK for JavaScript": `const client = new S3Client({
-  endpoint: "${endpoint}",
+  endpoint: ${JSON.stringify(endpoint)},
   region: "us-east-1",
   forcePathStyle: true,
-  credentials: { accessKeyId: "${name}", secretAccessKey: ${JSON.stringify(secret)} },
+  credentials: { accessKeyId: ${JSON.stringify(name)}, secretAccessKey: ${JSON.stringify(secret)} },
 });`,
     curl,
   };
-}
-
-/** Quotes a text as one shell argument. */
-function quoted(text: string): string {
-  return /^[\w.:/+-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

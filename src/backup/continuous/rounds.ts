@@ -6,6 +6,7 @@ import { RateLimit } from "../../core/async/rate-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { DAY_MS } from "../../core/limits.ts";
+import { quoted, quotedPath } from "../../core/printable.ts";
 import type { PruningState, RoundResult, Unsent } from "../../protocol/continuous-backup.ts";
 import { backUp } from "../back-up.ts";
 import { Backlog } from "../backlog.ts";
@@ -399,9 +400,8 @@ export class Rounds {
   /** Returns a command line for this target, for advice to the operator. */
   private command(name: "backup" | "restore"): string {
     const { target, endpoint } = this.options.setting;
-    const args = endpoint ? [target, "--endpoint", endpoint] : [target];
-    const quoted = args.map((arg) => (/^[\w./:-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`));
-    return `cask ${name} ${quoted.join(" ")}`;
+    const endpointOption = endpoint ? ` --endpoint ${quoted(endpoint)}` : "";
+    return `cask ${name} ${quotedPath(target)}${endpointOption}`;
   }
 }
 

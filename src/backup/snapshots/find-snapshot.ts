@@ -1,5 +1,6 @@
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { hexOf, type Key } from "../../core/key.ts";
+import { quoted } from "../../core/printable.ts";
 import { describeMissingLists, listBlobLists, listsAfter, readBlobLists } from "../changes/blob-lists.ts";
 import { newestIntactChain } from "../changes/chain.ts";
 import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../changes/change-file.ts";
@@ -229,7 +230,7 @@ function noteCaveats(
   if (lastSecondWriterReport(own)) onNote(`WARNING: ${SECOND_WRITER}. Check which of the two has saved this state`);
   const fullest = sinceAccepted(own).reduce(fuller, chosen);
   if (fullest !== chosen) {
-    onNote(`an earlier snapshot has more objects or blobs; to restore them, add --snapshot ${fullest.name}`);
+    onNote(`an earlier snapshot has more objects or blobs; to restore them, add --snapshot ${quoted(fullest.name)}`);
   }
 }
 

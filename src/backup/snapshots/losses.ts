@@ -1,6 +1,7 @@
 /** Reads from the snapshots of one cluster, given the oldest first, which losses an operator has yet to accept. */
 
 import { ignoring } from "../../core/errors.ts";
+import { quoted } from "../../core/printable.ts";
 import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import type { CatalogEntry } from "./catalog.ts";
@@ -87,6 +88,6 @@ export function describeRollbacks(own: readonly CatalogEntry[]): string[] {
   return lost.map(
     ({ snapshot, time }) =>
       "the cluster lacked saved changes, as if its disks had been put back from a copy. " +
-      `To get them back, restore with --snapshot ${snapshot} --at ${time}`,
+      `To get them back, restore with --snapshot ${quoted(snapshot)} --at ${quoted(time)}`,
   );
 }

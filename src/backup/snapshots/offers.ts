@@ -1,6 +1,6 @@
 /** Lets the operator choose a state, where a restore can't know which one is wanted. */
 
-import { CaskError, ignoring } from "../../core/errors.ts";
+import { type CaskError, ignoring, MultilineError } from "../../core/errors.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { readBlobLists } from "../changes/blob-lists.ts";
 import { newestIntactChain } from "../changes/chain.ts";
@@ -139,7 +139,7 @@ function question(reason: string, choices: readonly string[]): CaskError {
     "Choose one cluster. If you need several of its states, restore them in this order.",
     '"cask backup list" takes these options too, and shows all restore points with --points.',
   ];
-  return new CaskError(
+  return new MultilineError(
     "PRECONDITION_FAILED",
     [`nothing was restored, because ${reason}. Choose:`, ...choices, ...advice].join("\n"),
   );

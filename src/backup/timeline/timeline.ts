@@ -4,6 +4,7 @@ import { crc32 } from "node:zlib";
 import { inOrder } from "../../core/async/concurrently.ts";
 import { hasCode } from "../../core/errors.ts";
 import { type Key, keyOfBytes, keyOfHex } from "../../core/key.ts";
+import { quoted } from "../../core/printable.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { KeyTable } from "../../storage/key-table.ts";
 import { type BlobList, isIncludedIn, readBlobList } from "../changes/blob-lists.ts";
@@ -42,7 +43,7 @@ export interface RestorePoint {
 
 /** Returns the options with which `cask restore` and `cask backup list` choose a point. */
 export function optionsOf({ snapshot, at }: Pick<RestorePoint, "snapshot" | "at">): string {
-  return at === undefined ? `--snapshot ${snapshot}` : `--snapshot ${snapshot} --at ${at}`;
+  return at === undefined ? `--snapshot ${quoted(snapshot)}` : `--snapshot ${quoted(snapshot)} --at ${quoted(at)}`;
 }
 
 export interface TimelineOptions {

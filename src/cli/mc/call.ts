@@ -2,6 +2,7 @@ import { once } from "node:events";
 import type { Environment } from "../../config/config.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import { fieldsOf, messageOf } from "../../core/errors.ts";
+import { linesOfError, printJson, printLines } from "../output.ts";
 import { type ObsoleteForm, ObsoleteFormError } from "./obsolete.ts";
 
 export interface ProcessIo {
@@ -31,16 +32,19 @@ export class Call {
     return /^(true|1)$/i.test(this.value(flag) ?? "");
   }
 
+  /** Writes the data of an object, or a text that has nothing from a user. */
   async write(data: string | Uint8Array): Promise<void> {
     if (!this.io.stdout.write(data)) await once(this.io.stdout, "drain");
   }
 
-  print(json: object, ...lines: string[]): Promise<void> {
-    return this.write(`${this.has("json") ? JSON.stringify({ status: "success", ...json }) : lines.join("\n")}\n`);
+  async print(json: object, ...lines: string[]): Promise<void> {
+    const { stdout } = this.io;
+    const hasRoom = this.has("json") ? printJson(stdout, { status: "success", ...json }) : printLines(stdout, lines);
+    if (!hasRoom) await once(stdout, "drain");
   }
 
-  warn(text: string): void {
-    this.io.stderr.write(`mc (cask): ${text}\n`);
+  warn(text: string, error?: unknown): void {
+    printLines(this.io.stderr, linesOfError(error, `mc (cask): ${text}`));
   }
 
   async fail(error: unknown, subject?: string): Promise<void> {
@@ -48,7 +52,7 @@ export class Call {
     this.exitCode = 1;
     const { Code } = fieldsOf(error);
     const message = `${subject ? `\`${subject}\`: ` : ""}${messageOf(error)}${Code ? ` (${Code})` : ""}`;
-    if (!this.has("json")) return this.warn(`<ERROR> ${message}`);
+    if (!this.has("json")) return this.warn(`<ERROR> ${message}`, error);
     await this.print({ status: "error", error: { message, cause: { message: messageOf(error), error: { Code } } } });
   }
 }

@@ -1,3 +1,4 @@
+import { MultilineError } from "../../core/errors.ts";
 import { BUILD } from "../../core/version.ts";
 import { Call, type ProcessIo } from "./call.ts";
 import { COMMANDS, type Command, type Flag, GLOBAL_FLAGS } from "./commands.ts";
@@ -31,10 +32,12 @@ function commandOf({ name, operands, flags }: ParsedLine): Command {
   const command = COMMANDS.get(name);
   const allowed = [...GLOBAL_FLAGS, ...(command?.flags ?? [])].map((flag) => flag.name);
   for (const [flag, typed] of flags) {
-    if (!allowed.includes(flag)) throw new Error(`the flag ${typed} is not supported. ${usageOf(name)}`);
+    if (!allowed.includes(flag))
+      throw new MultilineError("BAD_REQUEST", `the flag ${typed} is not supported. ${usageOf(name)}`);
   }
-  if (!command) throw new Error(`a command is missing. ${usageOf(name)}`);
-  if (!acceptsOperands(command, operands.length)) throw new Error(`wrong number of arguments. ${usageOf(name)}`);
+  if (!command) throw new MultilineError("BAD_REQUEST", `a command is missing. ${usageOf(name)}`);
+  if (!acceptsOperands(command, operands.length))
+    throw new MultilineError("BAD_REQUEST", `wrong number of arguments. ${usageOf(name)}`);
   return command;
 }
 

@@ -2,6 +2,7 @@ import * as fs from "node:fs";
 import path from "node:path";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { systemCode } from "../../core/errors.ts";
+import { quotedPath } from "../../core/printable.ts";
 import { blockBytesOf } from "../../core/statfs.ts";
 import { MINIO_FOLDER, TAKEOVER_FILE } from "./takeover-state.ts";
 import { cannotStart } from "./variables.ts";
@@ -63,7 +64,7 @@ export function assertOwnFolder(root: string): void {
   const drive = folders.find(isServerDrive) ?? (fs.existsSync(path.join(root, MINIO_FOLDER)) && root);
   if (drive)
     throw cannotStart(
-      `${drive} holds the data of a server. Start it with \`cask server ${drive}\`, or choose another folder`,
+      `${drive} holds the data of a server. Start it with \`cask server ${quotedPath(drive)}\`, or choose another folder`,
     );
 }
 

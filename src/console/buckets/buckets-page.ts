@@ -1,4 +1,5 @@
 import { formatBytes, formatNumber } from "../../core/format.ts";
+import { quoted } from "../../core/printable.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
 import { pathTo } from "../../protocol/routes.ts";
@@ -74,12 +75,12 @@ function connectSection({ buckets, address, s3Address, isPortMapped, isOpen }: B
     ? html`The S3 endpoint is <code>${s3Address}</code>, with any region.${portAdvice}`
     : html`For S3 clients, set <code>CASK_S3_API_PORT</code>. Plain HTTP works without it.`;
   const commands = s3Address
-    ? `mc alias set cask ${s3Address} ACCESS_KEY SECRET_KEY
+    ? `mc alias set cask ${quoted(s3Address)} ACCESS_KEY SECRET_KEY
 mc cp report.pdf cask/documents/
 
 export AWS_ACCESS_KEY_ID=ACCESS_KEY AWS_SECRET_ACCESS_KEY=SECRET_KEY
-aws --endpoint-url ${s3Address} s3 cp report.pdf s3://documents/`
-    : `curl ${isOpen ? "" : "-u ACCESS_KEY:SECRET_KEY "}-T report.pdf ${address}/files/documents/`;
+aws --endpoint-url ${quoted(s3Address)} s3 cp report.pdf s3://documents/`
+    : `curl ${isOpen ? "" : "-u ACCESS_KEY:SECRET_KEY "}-T report.pdf ${quoted(`${address}/files/documents/`)}`;
   const examples = html`<details ${buckets.length === 0 && "open"}><summary>Examples</summary><pre>${commands}</pre></details>`;
   return html`<section><h2>Connect</h2><p>${lead}</p>${examples}</section>`;
 }

@@ -6,7 +6,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
 import { parseXml } from "../../s3/xml.ts";
-import { printable } from "../../takeover/problems.ts";
+import { shortLine } from "../../takeover/problems.ts";
 
 const ATTEMPTS_COUNT = 4;
 /** A source that says "slow down" gets 12 seconds of pauses, and others 1.4. */
@@ -148,7 +148,7 @@ export class SourceConnection {
     const status = response.statusCode ?? 0;
     if (status < 300) return response;
     const text = (await bodyOf(response)).toString();
-    const field = (name: string) => printable(fieldOfError(text, name));
+    const field = (name: string) => shortLine(fieldOfError(text, name));
     const code = field("Code");
     if (code === "AuthorizationHeaderMalformed") this.region = field("Region") || this.region;
     const reason = code === "" ? "" : ` ${code} (${field("Message")})`;

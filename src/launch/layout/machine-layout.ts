@@ -12,6 +12,7 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { lockAdviceFor } from "../../core/network-share.ts";
+import { quoted } from "../../core/printable.ts";
 import type { Services } from "../../core/services.ts";
 import { parseNodeInfo } from "../../peer/protocol.ts";
 import { type HeldLock, lockFolder } from "../../storage/fs/folder-lock.ts";
@@ -81,7 +82,7 @@ export class MachineLayout {
     const { verdicts, dropped } = await this.exclusively(() => this.apply(() => true));
     this.enrollment = { ...enrollment, cluster: undefined }; // from now on, the drives know better
     for (const { node, path: folder } of dropped.filter((slot) => slot.node !== null)) {
-      const advice = `Unless it has moved to another machine, name it again, or run "cask remove ${node}"`;
+      const advice = `Unless it has moved to another machine, name it again, or run "cask remove ${quoted(String(node))}"`;
       this.services.log.warn({}, `the command line no longer names the drive ${folder || node}. ${advice}`);
     }
     return verdicts;

@@ -1,5 +1,6 @@
 import { basename, join, resolve } from "node:path";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
+import { quotedPath } from "../../core/printable.ts";
 import type { Random } from "../../core/random.ts";
 import { readCopied, writeCopied } from "../fs/copied-file.ts";
 import { exists, type FileSystem, syncFolder, syncFoldersAbove } from "../fs/file-system.ts";
@@ -108,8 +109,8 @@ async function lookForSibling(files: FileSystem, layout: Layout, onNotice: (mess
   onNotice(
     `${sibling} looks like blobs that a Go Cask node stored next to its data folder, because ` +
       "its root had no slash at the end. They are not served. To use them, stop this node, move " +
-      `the contents of ${sibling} into ${layout.blobs} (for example: cp -al ${sibling}/. ` +
-      `${layout.blobs}/ && rm -r ${sibling}), and start it again`,
+      `the contents of ${sibling} into ${layout.blobs} (for example: cp -al ${quotedPath(`${sibling}/.`)} ` +
+      `${quotedPath(`${layout.blobs}/`)} && rm -r ${quotedPath(sibling)}), and start it again`,
   );
 }
 

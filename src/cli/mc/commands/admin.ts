@@ -16,10 +16,12 @@ interface Cluster {
 export async function info(call: Call, alias: string): Promise<void> {
   const cluster = await askAdmin<Cluster>(call, alias, "GET info");
   const { onlineDisks, offlineDisks } = cluster.backend;
-  const lines = cluster.servers.map(
-    ({ endpoint, state, version, uptime }) =>
-      `●  ${endpoint}\n   Uptime: ${uptime ? `${uptime} seconds` : state}\n   Version: ${version}\n`,
-  );
+  const lines = cluster.servers.flatMap(({ endpoint, state, version, uptime }) => [
+    `●  ${endpoint}`,
+    `   Uptime: ${uptime ? `${uptime} seconds` : state}`,
+    `   Version: ${version}`,
+    "",
+  ]);
   await call.print(
     { info: cluster },
     ...lines,
@@ -49,7 +51,10 @@ export async function showUser(call: Call, alias: string, accessKey: string): Pr
   const { status, policyName = "" } = await askAdmin<User>(call, alias, "GET user-info", { accessKey });
   await call.print(
     { accessKey, policyName, userStatus: status },
-    `AccessKey: ${accessKey}\nStatus: ${status}\nPolicyName: ${policyName}\nMemberOf: []`,
+    `AccessKey: ${accessKey}`,
+    `Status: ${status}`,
+    `PolicyName: ${policyName}`,
+    "MemberOf: []",
   );
 }
 
@@ -91,7 +96,8 @@ export async function attach(call: Call, how: string, alias: string, ...policies
   const direction = how === "attach" ? "To" : "From";
   await call.print(
     { [`policies${done}`]: policies, user },
-    `${done} Policies: [${policies.join(" ")}]\n${direction} User: ${user}`,
+    `${done} Policies: [${policies.join(" ")}]`,
+    `${direction} User: ${user}`,
   );
 }
 
@@ -119,8 +125,10 @@ export async function listAttachments(call: Call, alias: string): Promise<void> 
       policies: policyName.split(",").filter((name) => isWanted("policy", name)),
     }))
     .filter(({ user, policies }) => isWanted("user", user) && policies.length > 0);
-  const lines = userMappings.map(({ user, policies }) =>
-    [`  User: ${user}\n    Policies:`, ...policies].join("\n      "),
-  );
+  const lines = userMappings.flatMap(({ user, policies }) => [
+    `  User: ${user}`,
+    "    Policies:",
+    ...policies.map((policy) => `      ${policy}`),
+  ]);
   await call.print({ result: { userMappings } }, "User -> Policy Mappings:", ...lines);
 }

@@ -37,7 +37,12 @@ export async function create(call: Call, alias: string, targetUser?: string): Pr
     {},
     given,
   );
-  await call.print(made, `Access Key: ${made.accessKey}\nSecret Key: ${made.secretKey}\nExpiration: ${expiryOf(made)}`);
+  await call.print(
+    made,
+    `Access Key: ${made.accessKey}`,
+    `Secret Key: ${made.secretKey}`,
+    `Expiration: ${expiryOf(made)}`,
+  );
 }
 
 export async function edit(call: Call, newStatus: string, alias: string, accessKey: string): Promise<void> {

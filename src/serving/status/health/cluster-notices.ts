@@ -1,4 +1,5 @@
 import { formatSeconds } from "../../../core/format.ts";
+import { quoted } from "../../../core/printable.ts";
 import type { Impact } from "../impact.ts";
 import { hasName, type MemberStatus, type Status } from "../status.ts";
 import { aboutBackup } from "./backup-notices.ts";
@@ -93,7 +94,7 @@ function aboutMembers(status: Status, risk: Risk): Notice[] {
 function replacedMember({ uuid, base_url }: MemberStatus): Notice {
   const summary = `${base_url} was started with a new data folder and a new UUID.`;
   const remedy =
-    `If the previous disk is lost, remove its UUID: "cask remove ${uuid}". ` +
+    `If the previous disk is lost, remove its UUID: "cask remove ${quoted(uuid)}". ` +
     "Until then, unknown keys may be answered with 503 instead of 404. " +
     "Set CASK_UUID, so that a node keeps its UUID when its disk is replaced.";
   return notice("warn", "node_replaced", summary, remedy);
@@ -114,7 +115,7 @@ function deadMember(
   const remedy =
     "Start it again, with an empty drive if its own has failed. " +
     (hasSpareNode ? "After CASK_REPAIR_GRACE, its replicas are rebuilt on other nodes. " : "") +
-    `If it will never return, remove it: "cask remove ${uuid}", or "cask retire HOST" for a whole machine. ` +
+    `If it will never return, remove it: "cask remove ${quoted(uuid)}", or "cask retire HOST" for a whole machine. ` +
     "Until then, unknown keys may be answered with 503 instead of 404.";
   return notice("bad", "node_down", summary, remedy);
 }
