@@ -39,9 +39,9 @@ export const COMMANDS: Commands = {
       storedKeys.setDisabled(given("accessKey"), statusIn(given("status")) === "disabled"),
   },
   "GET user-info": {
-    async run(context, given) {
-      const user = (await usersOf(context)).get(given("accessKey"));
-      if (user) return user;
+    async run({ storedKeys }, given) {
+      const user = await storedKeys.currentNamed(given("accessKey"));
+      if (user && !user.account) return userInfo(user);
       throw new NoSuchAccessKey(given("accessKey"));
     },
   },
@@ -95,12 +95,15 @@ function namesIn(lists: readonly string[]): string[] {
   return [...new Set(lists.join().match(/[^\s,]+/g))];
 }
 
-async function usersOf({ storedKeys }: S3Context) {
-  const userInfo = ({ policies, isDisabled, createdMs }: ListedKey) => ({
+function userInfo({ policies, isDisabled, createdMs }: Pick<ListedKey, "policies" | "isDisabled" | "createdMs">) {
+  return {
     policyName: policies?.join(),
     status: isDisabled ? "disabled" : "enabled",
     updatedAt: new Date(createdMs ?? 0).toISOString(),
-  });
+  };
+}
+
+async function usersOf({ storedKeys }: S3Context) {
   return new Map(
     (await storedKeys.list())
       .filter(({ createdMs, account }) => createdMs !== null && !account)
