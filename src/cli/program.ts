@@ -5,7 +5,7 @@ import { SERVER_FLAGS } from "../config/minio/command-line.ts";
 import { backupPasswordIn, readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
-import { quotedPath } from "../core/printable.ts";
+import { printable, quotedPath } from "../core/printable.ts";
 import { encodingWarning } from "../core/text.ts";
 import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
@@ -34,6 +34,7 @@ export function program(env: Environment = environment()): Command {
   const cask = new Command("cask")
     .description("An S3-compatible, content-addressed object store.")
     .version(BUILD)
+    .configureOutput({ outputError: (text, write) => write(text.split("\n").map(printable).join("\n")) })
     .option("-n, --node <url>", "a node, or several separated by commas (CASK_URL)", env["CASK_URL"] ?? USUAL_NODE)
     .option("--token <secret>", "the root password, or the secret of an access key (CASK_TOKEN)")
     .option("--json", "print results as JSON, one object for each line");

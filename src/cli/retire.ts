@@ -31,7 +31,7 @@ export async function retire(cask: Cask, terminal: Terminal, name: string, optio
   for (let polls = 0; progress.state !== "done" && clock.nowMs() < endMs; polls++) {
     if (polls % POLLS_PER_NOTE === 0 && progress.text !== noted) {
       noted = progress.text;
-      terminal.note(noted);
+      terminal.note(noted.split("\n"));
     }
     // The operator has not accepted the loss of nodes that fail during the drain.
     if (progress.state === "draining") force = false;
@@ -44,6 +44,6 @@ export async function retire(cask: Cask, terminal: Terminal, name: string, optio
   progress = await withUncheckedStorage(cask, progress, clock.nowMs() - begunMs);
   const isDone = progress.state === "done";
   const advice = `${name} is not retired yet. Don't switch it off, and run this command again`;
-  await terminal.result(progress, isDone ? progress.text : [progress.text, advice]);
+  await terminal.result(progress, [...progress.text.split("\n"), ...(isDone ? [] : [advice])]);
   return isDone;
 }
