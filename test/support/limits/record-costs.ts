@@ -6,7 +6,7 @@ import { MeasuredServer } from "./record-server.ts";
 const GROWTH_MAX = 2;
 
 /** Until V8 has compiled the common paths, the first records would look expensive, and hide any growth. */
-const WARM_UP_COUNT = 150;
+const WARM_UP_COUNT = 300;
 
 export interface RecordCostOptions {
   /** A built checkout, by default the working directory. */
@@ -84,10 +84,14 @@ async function measure({ usualCount, prepare }: RecordKind, built: string): Prom
   }
 }
 
+/** It uses the same names again and again, so that it leaves almost no records. */
 async function warmUp(server: MeasuredServer): Promise<void> {
   await server.s3("PUT /warm");
-  for (let i = 1; i <= WARM_UP_COUNT; i++) {
-    await server.s3("PUT /warm/a", "x");
+  for (let i = 0; i < WARM_UP_COUNT; i++) {
     await server.api("PUT /files/warm/", { max_bytes: 1_000 + i });
+    await server.s3("PUT /warm/a", "x");
+    await server.s3("DELETE /warm/a");
+    await server.api("POST /keys/", { name: "warm", right: "read", buckets: "warm" });
+    await server.api("POST /keys/remove/", { name: "warm" });
   }
 }

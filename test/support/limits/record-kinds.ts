@@ -83,6 +83,7 @@ async function beginUpload(server: MeasuredServer, name: string): Promise<string
 
 function parts(name: string, settings: object): RecordKind {
   const prepare = async (server: MeasuredServer) => {
+    await server.s3("PUT /docs");
     await server.api("PUT /files/docs/", settings);
     const uploadId = await beginUpload(server, "film");
     return (number: number) => server.s3(`PUT /docs/film?partNumber=${number + 1}&uploadId=${uploadId}`, "x");
