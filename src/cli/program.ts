@@ -5,6 +5,7 @@ import { SERVER_FLAGS } from "../config/minio/command-line.ts";
 import { backupPasswordIn, readSettingFiles } from "../config/setting-files.ts";
 import { CaskError } from "../core/errors.ts";
 import { isKey } from "../core/key.ts";
+import { printable, quotedPath } from "../core/printable.ts";
 import { encodingWarning } from "../core/text.ts";
 import { BUILD } from "../core/version.ts";
 import { HEADER } from "../peer/protocol.ts";
@@ -33,6 +34,7 @@ export function program(env: Environment = environment()): Command {
   const cask = new Command("cask")
     .description("An S3-compatible, content-addressed object store.")
     .version(BUILD)
+    .configureOutput({ outputError: (text, write) => write(text.split("\n").map(printable).join("\n")) })
     .option("-n, --node <url>", "a node, or several separated by commas (CASK_URL)", env["CASK_URL"] ?? USUAL_NODE)
     .option("--token <secret>", "the root password, or the secret of an access key (CASK_TOKEN)")
     .option("--json", "print results as JSON, one object for each line");
@@ -79,7 +81,7 @@ export function program(env: Environment = environment()): Command {
   cask
     .command("completion <shell>")
     .description("print the completion script for bash, zsh or fish")
-    .action((shell) => terminal().result({ shell }, completion(cask, shell)));
+    .action((shell) => terminal().result({ shell }, completion(cask, shell).split("\n")));
   groupCommands(cask);
   return cask;
 }
@@ -113,10 +115,10 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
       if (byHash) return putBlobs(client(), terminal(), files);
       const to = files.at(-1) as string;
       if (files.length > 1 && to.includes("/")) return put(client(), terminal(), files.slice(0, -1), to);
-      const example = `cask put ${files.join(" ")}`;
+      const paths = files.map(quotedPath).join(" ");
       throw new CaskError(
         "BAD_REQUEST",
-        `say where to store it: ${example} <bucket>/, or cask put --by-hash ${files.join(" ")}`,
+        `say where to store it: cask put ${paths} <bucket>/, or cask put --by-hash ${paths}`,
       );
     });
   addReading(cask, { terminal, client, admin });
