@@ -32,6 +32,7 @@ import { type BucketSettings, blocksPublicAcls, DEFAULTS, statementsInEffect } f
 import {
   COMMON,
   KEEP,
+  LIFECYCLE,
   MIRRORED,
   OF_EXISTING,
   POLICY,
@@ -40,6 +41,8 @@ import {
   type SettingsRecord,
   TTL,
 } from "./settings-records.ts";
+
+const WITHOUT_LIFECYCLE = SEPARATE.filter((kind) => kind !== LIFECYCLE);
 
 interface StoredSettings extends BucketSettings, Rule {
   readonly corrupt: Pick<SettingsRecord, "prefix" | "ifCorrupt">[];
@@ -65,7 +68,9 @@ export class Buckets {
   private readonly metastore: MetadataStore;
   private readonly implicit: ImplicitBuckets;
   private readonly partTotals: PartTotals;
+  /** Without the lifecycle rules. Those may have a megabyte, and whoever goes through all buckets must not read them. */
   private readonly stored: (bucket: string) => StoredSettings;
+  private readonly storedLifecycle: (bucket: string) => Reading<{ settings: Partial<BucketSettings> }>;
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
   private readonly mutex = new KeyedMutex();
 
@@ -80,6 +85,7 @@ export class Buckets {
       const settings = metastore.table.inSnapshot(() => this.withOutlived(bucket, this.read(bucket)));
       return Object.assign(settings, ...settings.corrupt.map(({ ifCorrupt }) => ifCorrupt));
     });
+    this.storedLifecycle = metastore.records.cached((bucket) => metastore.records.get(LIFECYCLE, bucket));
   }
 
   /** Returns the names of all buckets. With thousands of them, it holds up other requests, so prefer `each`. */
@@ -210,18 +216,29 @@ export class Buckets {
 
   settings(bucket: string): BucketSettings {
     const { coversLegacyObjects: _scope, corrupt: _corrupt, ...settings } = this.stored(bucket);
-    return settings;
+    const lifecycle = this.lifecycle(bucket);
+    return lifecycle ? { ...settings, lifecycle } : settings;
+  }
+
+  /** Corrupt rules delete nothing. */
+  private lifecycle(bucket: string): BucketSettings["lifecycle"] {
+    const record = this.storedLifecycle(bucket);
+    return record.state === "present" ? record.value.settings.lifecycle : undefined;
+  }
+
+  private corruptKind(bucket: string): Pick<SettingsRecord, "prefix"> | undefined {
+    return this.stored(bucket).corrupt[0] ?? (isCorrupt(this.storedLifecycle(bucket)) ? LIFECYCLE : undefined);
   }
 
   hasIntactSettings(bucket: string): boolean {
-    return this.stored(bucket).corrupt.length === 0;
+    return this.corruptKind(bucket) === undefined;
   }
 
   /**
    * Throws DONT_KNOW if a setting is corrupt. For callers that must not act on the substitutes that `settings` returns.
    */
   assertIntact(bucket: string): void {
-    const [kind] = this.stored(bucket).corrupt;
+    const kind = this.corruptKind(bucket);
     if (kind) throw corruptRecord(kind.prefix + bucket);
   }
 
@@ -308,7 +325,8 @@ export class Buckets {
 
   /** Returns only the history settings, faster than `settings` does, because every request needs them. */
   history(bucket: string): Pick<BucketSettings, "versioning" | "objectLock" | "lifecycle" | "keep"> {
-    return this.stored(bucket);
+    const { versioning, objectLock, keep } = this.stored(bucket);
+    return { versioning, objectLock, keep, lifecycle: this.lifecycle(bucket) };
   }
 
   /** Whether the bucket has `max_bytes`. */
@@ -339,7 +357,7 @@ export class Buckets {
     const isMirrored = hasMirrors(common);
     const settings = { ...DEFAULTS };
     const corrupt = [] as StoredSettings["corrupt"];
-    for (const kind of [COMMON, ...SEPARATE, ...(isMirrored ? MIRRORED : [])]) {
+    for (const kind of [COMMON, ...WITHOUT_LIFECYCLE, ...(isMirrored ? MIRRORED : [])]) {
       const record = records.get(kind, bucket);
       if (record.state === "present") Object.assign(settings, record.value.settings);
       else if (isCorrupt(record)) corrupt.push(kind);
@@ -416,7 +434,7 @@ export class Buckets {
 
   /** Two requests don't conflict if they set the same value, or if both create the bucket. */
   private assertNoConflict(bucket: string, changes: Partial<BucketSettings>, basedOn: BucketSettings): void {
-    const current = this.stored(bucket);
+    const current = this.settings(bucket);
     for (const name of Object.keys(changes) as (keyof BucketSettings)[]) {
       const isExpected =
         isDeepStrictEqual(current[name], basedOn[name]) || isDeepStrictEqual(current[name], changes[name]);

@@ -3,7 +3,7 @@
 import { ROUTES } from "../../src/protocol/routes.ts";
 import { COMMANDS } from "../../src/s3/admin/commands.ts";
 import { OPERATIONS } from "../../src/s3/operations.ts";
-import { s3 } from "../support/aged/probe.ts";
+import { http, page, s3 } from "../support/aged/probe.ts";
 import { COSTLY_FLOODS, type Flood, floodsOfTables, LONG_RULES } from "../support/limits/floods.ts";
 import { runFlood } from "../support/limits/run-flood.ts";
 import { ALLOCATED_MAX_BYTES, SmallServer } from "../support/limits/small-server.ts";
@@ -59,6 +59,9 @@ test("each route and operation that can have a body has a flood", () => {
         await server.demand(s3(`PUT /ruled${i}/object`));
         expect(server.allocatedBytes()).toBeLessThan(ALLOCATED_MAX_BYTES);
       }
+      expect((await server.demand(s3("GET /"))).match(/<Bucket>/g)).toHaveLength(100);
+      await server.demand(page("GET /files/"));
+      expect((await server.demand(http("GET /backup/?position"))).match(/"rules"/g)).toHaveLength(100);
       expect((await server.demand(s3("GET /ruled0?lifecycle"))).match(/<Rule>/g)).toHaveLength(1_000);
     },
     TIMEOUT_MS,

@@ -62,7 +62,7 @@ export async function showBuckets(
     const visible = access.listFilter(caller, { action: "s3:ListBucket", bucket, without: "bucket" });
     const shown = visible.isAll ? totals.get(bucket) : { prefixes: visible.prefixes };
     const listed = { bucket, files: 0, bytes: 0, ...shown, summary };
-    buckets.push(listed);
+    buckets.push({ ...listed, summary: null }); // the settings of all buckets may not fit into memory
     rows.push(bucketRow(listed));
   }
   const address = addressOf(context, req);
