@@ -3,6 +3,7 @@ import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError, messageOf, SPACE_ADVICE } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import { isShortOf } from "../core/space-policy.ts";
+import { describeTooOld, isTooOld } from "../core/supported-versions.ts";
 import type { Peer, RemotePeer } from "../peer/peer.ts";
 import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo, type RemovalRecords } from "../peer/protocol.ts";
 import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
@@ -266,6 +267,7 @@ export class Cluster {
       ...differing,
       ...(closedBecause === null ? [] : [closedBecause]),
       ...this.spaceWarnings(),
+      ...this.versionWarnings(),
     ]);
     const stable = [ringDigest, this.replication, this.maxReplication, ...disagreements].join(" ");
     if (stable !== this.stable.what) this.stable = { what: stable, sinceMs: nowMs };
@@ -294,6 +296,12 @@ export class Cluster {
     if (this.membership.all().length === 0 || !isShortOf("rebalance", shortage)) return [];
     const work = isShortOf("repair", shortage) ? "repair" : "rebalancing";
     return [`${work} onto this node is paused to leave its last space for uploads; ${SPACE_ADVICE}`];
+  }
+
+  /** The saved version of a member that has not been met is no news: all nodes may have been upgraded together. */
+  private versionWarnings(): string[] {
+    const tooOld = this.membership.all().filter(({ isMet, nodeInfo }) => isMet && isTooOld(nodeInfo.version));
+    return tooOld.map(({ nodeInfo }) => describeTooOld(nodeInfo.base_url, nodeInfo.version));
   }
 
   private compareKeys(): KeyComparison {
@@ -338,6 +346,23 @@ export class Cluster {
       if (change) this.tell(change);
       this.view(); // notices every change of the ring, however short
     });
+  }
+
+  /**
+   * Records a node that runs a release which is too old. A member counts as dead until gossip reports a supported
+   * version. It stays a member, because it may hold the only replica of a blob or the latest version of an object: so
+   * it counts in quorums and for 404s, as in a network partition.
+   *
+   * No handshake can show which cluster a stranger belongs to. A node with data therefore only names it in the status.
+   * An empty node counts it, since it may have replaced a machine of that cluster, but is not yet bound to that cluster.
+   */
+  async observedTooOld(nodeInfo: NodeInfo): Promise<void> {
+    const { uuid, base_url: baseUrl, store, version } = nodeInfo;
+    const known = this.member(uuid)?.nodeInfo;
+    const counts = known ? known.base_url === baseUrl || known.store === store : !this.nodeInfo().has_data;
+    if (counts) return this.observed({ ...nodeInfo, has_data: false }, "dead");
+    const { why, isNew } = this.otherClusters.note(baseUrl, describeTooOld(baseUrl, version));
+    if (isNew) this.options.log.error({}, why);
   }
 
   /** No removal before this wall-clock time applies to the member. */

@@ -1,8 +1,9 @@
 import type { Clock } from "../core/async/clock.ts";
 import { Semaphore } from "../core/async/semaphore.ts";
-import { hasCode, messageOf } from "../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { INTRODUCTIONS_CONCURRENCY, MEMBERS_MAX_COUNT } from "../core/limits.ts";
 import type { Logger } from "../core/log.ts";
+import { describeTooOld, isTooOld } from "../core/supported-versions.ts";
 import type { Gossip } from "../gossip/gossip.ts";
 import type { GossipMember, MemberEvent } from "../gossip/swim/types.ts";
 import { isGoNode, type NodeInfo } from "../peer/protocol.ts";
@@ -10,7 +11,6 @@ import type { Cluster } from "./cluster.ts";
 import type { Heartbeat } from "./heartbeat.ts";
 import { isLive, type MemberState } from "./membership.ts";
 import { parseMetadata } from "./metadata.ts";
-import { isTooOld } from "./other-cluster.ts";
 
 /** Interval between attempts for a member that did not respond. */
 export const INTRODUCTION_RETRY_MS = 5_000;
@@ -44,6 +44,8 @@ export class GossipMembers {
   private readonly refused = new Set<string>();
   private readonly warned = new Set<string>();
   private announced = "";
+  private lastTooOld: NodeInfo | undefined;
+  private hasSeenSupportedNode = false;
 
   constructor(options: GossipMembersOptions) {
     this.options = options;
@@ -75,15 +77,28 @@ export class GossipMembers {
     else if (nodeInfo.uuid !== this.options.cluster.uuid) this.observe(nodeInfo, event.kind, event.member);
   }
 
-  /** Resolves when all new members can get replicas, and were asked what they know of this node. */
+  /**
+   * Resolves when all new members can get replicas, and were asked what they know of this node. Rejects if gossip has
+   * shown only nodes that are too old. These can't tell this node that its disk was replaced, so it has not joined.
+   */
   async introduced(): Promise<void> {
     await Promise.all([...this.observing, ...this.introducing.values()]);
+    if (this.lastTooOld && !this.hasSeenSupportedNode) {
+      throw new CaskError("OTHER_CLUSTER", describeTooOld(this.lastTooOld.base_url, this.lastTooOld.version));
+    }
   }
 
   private observe(nodeInfo: NodeInfo, kind: MemberEvent["kind"], member: GossipMember): void {
     const { cluster } = this.options;
+    if (isTooOld(nodeInfo.version)) {
+      this.lastTooOld = nodeInfo;
+      this.unknown.delete(nodeInfo.uuid);
+      this.track(cluster.observedTooOld(nodeInfo));
+      return;
+    }
+    this.hasSeenSupportedNode = true;
     const state: MemberState = kind === "dead" || kind === "left" ? kind : member.state;
-    if (isTooOld(nodeInfo) || this.mayBeOfOtherCluster(nodeInfo)) this.observeUnknown(nodeInfo, state);
+    if (this.mayBeOfOtherCluster(nodeInfo)) this.observeUnknown(nodeInfo, state);
     else {
       this.unknown.delete(nodeInfo.uuid);
       this.track(cluster.observed(nodeInfo, state));

@@ -1,6 +1,7 @@
 import { KeyedMutex } from "../core/async/keyed-mutex.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import type { Logger } from "../core/log.ts";
+import { describeTooOld, isTooOld } from "../core/supported-versions.ts";
 import { type NodeClient, UuidConflict } from "../peer/node-client.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
@@ -101,11 +102,12 @@ export class Heartbeat {
   }
 
   /**
-   * Rejects a node with a duplicate UUID or from another cluster. Returns the volume id that it was known with before.
-   * Calls are serialized by UUID, so that of two processes with one UUID, one is checked first.
+   * Rejects a node that is too old, has a duplicate UUID, or is from another cluster. Returns the volume id that it was
+   * known with before. Calls are serialized by UUID, so that of two processes with one UUID, one is checked first.
    */
   private check(nodeInfo: NodeInfo, signal?: AbortSignal): Promise<string | undefined> {
     return this.bySender.run(nodeInfo.uuid, async () => {
+      await this.checkVersion(nodeInfo);
       const known = this.options.cluster.member(nodeInfo.uuid);
       if (known && (await this.livesElsewhere(known.nodeInfo, nodeInfo, signal))) {
         throw new CaskError("UUID_IN_USE", conflictMessage(nodeInfo.uuid, known.nodeInfo.base_url));
@@ -115,6 +117,17 @@ export class Heartbeat {
       await this.learnOwnStore(nodeInfo);
       return known?.knownStore;
     });
+  }
+
+  /** Refuses with OTHER_CLUSTER, which makes the other node show the reason too. */
+  private async checkVersion(nodeInfo: NodeInfo): Promise<void> {
+    if (!isTooOld(nodeInfo.version)) return;
+    const { cluster } = this.options;
+    const known = cluster.member(nodeInfo.uuid);
+    // A delayed request must not mark its upgraded successor as dead, because gossip would not report that one again.
+    const hasSuccessor = known !== undefined && isLive(known) && known.nodeInfo.started_ms > nodeInfo.started_ms;
+    if (!hasSuccessor) await cluster.observedTooOld(nodeInfo);
+    throw new CaskError("OTHER_CLUSTER", describeTooOld(nodeInfo.base_url, nodeInfo.version));
   }
 
   /** An empty node belongs to the first cluster with data that it accepts. */

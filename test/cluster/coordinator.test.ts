@@ -42,7 +42,7 @@ class TestNode {
         uuid,
         base_url: `http://${uuid}`,
         store: `store of ${uuid}`,
-        version: "0.2.0",
+        version: "0.10.0",
         start_nonce: uuid,
         started_ms: 0,
         points: 64,

@@ -124,12 +124,21 @@ test("members.json records that the members have data", async () => {
   expect(await new KnownMembers(folder).load()).toEqual(known);
 });
 
-test.each(["url", "gossipAddress"] as const)("a node of version 0.1 that joins by %s is refused", async (by) => {
+test.each(["url", "gossipAddress"] as const)("a node of version 0.9 that joins by %s counts as down", async (by) => {
   network = new ClusterNetwork();
   const current = await network.node({ uuid: "current", seeds: [] });
-  network.version = "0.1.0";
+  network.version = "0.9.0";
   await network.node({ uuid: "old", seeds: [current[by]] });
   await network.pass(20_000);
-  expect(membersOf(current)).toEqual([""]);
-  expect(noticesOf(current)).toContain("http://old runs cask 0.1");
+  expect(current.cluster.view().node("old")).toMatchObject({ version: "0.9.0", live: false, writeable: false });
+});
+
+test.each(["url", "gossipAddress"] as const)("a node that finds only version 0.9 by %s does not join", async (by) => {
+  network = new ClusterNetwork();
+  network.version = "0.9.0";
+  const old = await network.node({ uuid: "old", seeds: [] });
+  network.version = "0.10.0";
+  const current = await network.node({ uuid: "current", seeds: [old[by]] });
+  await network.pass(20_000);
+  expect(current.cluster.joined).toBe(false);
 });

@@ -40,6 +40,28 @@ export async function upgrade(trial: Trial, { drives, isUnsafe, servesMeanwhile 
   await judge.expectObjects();
 }
 
+/** Creates a cluster with the fleet's build, stops all machines, and starts them with the build of this checkout. */
+export async function upgradeTogether({ fleet, judge, note }: Trial, { drives }: Layout): Promise<void> {
+  const machines = drives.map((count) => fleet.add(count));
+  note("create the cluster");
+  for (const machine of machines) machine.start(withVariables(machine, machines));
+  await judge.expectMembers();
+  await judge.fill();
+  const before = await Promise.all(machines.map(quorumsOf));
+  note("stop all machines");
+  await Promise.all(machines.map((machine) => machine.stop()));
+  note("start all machines with this build");
+  for (const machine of machines) {
+    machine.built = ".";
+    machine.start(withVariables(machine, machines));
+  }
+  await judge.expectMembers();
+  await judge.expectService();
+  for (const machine of machines) await judge.recovery(machine);
+  assert.deepEqual(await Promise.all(machines.map(quorumsOf)), before);
+  await judge.expectObjects();
+}
+
 async function quorumsOf(machine: Machine) {
   const { replication, names } = await machine.api<Status>("/status/");
   return { replicas: replication.wanted, writeQuorum: replication.needed, usesMajority: names.majority };

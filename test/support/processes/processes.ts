@@ -134,7 +134,7 @@ export interface Status {
     readonly incomplete: boolean;
     readonly read_only_because: string | null;
   };
-  readonly names: { readonly complete: boolean; readonly older_nodes?: readonly string[] };
+  readonly names: { readonly complete: boolean };
   readonly replication: { readonly wanted: number; readonly max: number };
   readonly members: ReadonlyArray<{
     readonly uuid: string;

@@ -1,4 +1,5 @@
 import { formatSeconds } from "../../../core/format.ts";
+import { isTooOld, UPGRADE_ADVICE } from "../../../core/supported-versions.ts";
 import type { Impact } from "../impact.ts";
 import { hasName, type MemberStatus, type Status } from "../status.ts";
 import { aboutBackup } from "./backup-notices.ts";
@@ -75,9 +76,10 @@ function aboutMembers(status: Status, risk: Risk): Notice[] {
   const hasSpareNode = countWriters(status) >= replication.wanted;
   const urls = new Set([node.base_url, ...members.filter(({ state }) => state === "alive").map((m) => m.base_url)]);
   const dead = members.filter(({ state }) => state === "dead");
-  const gone = dead.map((member) =>
-    urls.has(member.base_url) ? replacedMember(member) : deadMember(member, risk, hasSpareNode),
-  );
+  const gone = dead.map((member) => {
+    if (urls.has(member.base_url)) return replacedMember(member);
+    return isTooOld(member.version) ? tooOldMember(member) : deadMember(member, risk, hasSpareNode);
+  });
   const differing = disagreements.map((text) =>
     notice("warn", "settings_differ", `${text}.`, "Until this is fixed, no surplus replica is deleted."),
   );
@@ -97,6 +99,13 @@ function replacedMember({ uuid, base_url }: MemberStatus): Notice {
     "Until then, unknown keys may be answered with 503 instead of 404. " +
     "Set CASK_UUID, so that a node keeps its UUID when its disk is replaced.";
   return notice("warn", "node_replaced", summary, remedy);
+}
+
+function tooOldMember({ uuid, base_url, version }: MemberStatus): Notice {
+  const name = hasName(uuid) ? `${uuid} at ${base_url}` : base_url;
+  const summary = `${name} was last seen with cask ${version}, which is too old for this cluster, so it counts as down.`;
+  const remedy = `${UPGRADE_ADVICE}. If it will never return, remove it: "cask remove ${uuid}".`;
+  return notice("bad", "node_down", summary, remedy);
 }
 
 function deadMember(

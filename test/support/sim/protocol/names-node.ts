@@ -122,7 +122,7 @@ export class NamesNode {
         uuid,
         baseUrl: uuid,
         zone: this.world.zoneOf(uuid),
-        version: "0.6.0",
+        version: "0.10.0",
         live: !dead.has(uuid),
         draining: draining.has(uuid),
         peer,
