@@ -108,12 +108,9 @@ test("every link to a section leads to an existing heading", () => {
   expect(broken).toEqual([]);
 });
 
-test("every page that the source names exists, and every page that version 0.2 printed can be found", () => {
+test("every page that the source names exists", () => {
   const named = sourceFiles("src").flatMap(({ text }) => text.match(/(?<!\/)docs\/[\w-]+\.md/g) ?? []);
-  const former = ["access", "build-cache", "cockatiel", "files", "index", "nginx", "placement", "s3"];
-  const moved = readFileSync("docs/index.md", "utf8");
-  const staying = former.filter((name) => !moved.includes(`| \`${name}.md\` |`));
-  expect([...named, ...staying.map((name) => `docs/${name}.md`)].filter((page) => !existsSync(page))).toEqual([]);
+  expect(named.filter((page) => !existsSync(page))).toEqual([]);
 });
 
 test("every section that a message names is on the page that it names", () => {
@@ -124,7 +121,7 @@ test("every section that a message names is on the page that it names", () => {
 });
 
 test("the table of contents lists every page of the manual", () => {
-  const [contents = ""] = readFileSync("docs/index.md", "utf8").split("## Pages that have moved");
+  const contents = readFileSync("docs/index.md", "utf8");
   const manual = readdirSync("docs").filter((name) => name.endsWith(".md") && name !== "index.md");
   expect(manual.filter((name) => !contents.includes(`(${name})`))).toEqual([]);
 });

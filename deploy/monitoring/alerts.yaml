@@ -74,7 +74,7 @@ groups:
         expr: max(cask_files_lost) > 0
         annotations:
           summary: No node has the bytes of {{ $value }} objects
-          action: List them with `cask lost`, and try `cask verify --recover`. Restore the rest with `cask restore`, upload them again, or delete them.
+          action: List them with `cask lost`. Restore them with `cask restore`, upload them again, or delete them.
       - alert: CaskFilesUnavailable
         expr: max(cask_files_unavailable) > 0
         for: 5m

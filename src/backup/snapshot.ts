@@ -67,7 +67,7 @@ export interface Header {
   readonly old?: number | undefined;
   /** The ids of the master keys that a restore needs. They are omitted unless the snapshot has encrypted objects. */
   readonly encryptionKeys?: readonly string[] | undefined;
-  /** The version vector of the listing, from which change files go on. Nodes before 0.6 report none. */
+  /** The version vector of the listing, from which change files go on. Snapshots before 0.6 have none. */
   readonly position?: Vector | undefined;
   /** For each writer of blob lists, the name of the last one that this snapshot includes. */
   readonly blobLists?: Readonly<Record<string, string>> | undefined;

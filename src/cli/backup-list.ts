@@ -63,7 +63,7 @@ async function showObjects(
 ): Promise<void> {
   const { snapshot: wanted = "" } = options;
   // A restore asks after a loss, but a listing shows the newest state as it is.
-  const atMs = atMsIn(options, terminal) ?? (wanted === "" ? Number.POSITIVE_INFINITY : undefined);
+  const atMs = atMsIn(options) ?? (wanted === "" ? Number.POSITIVE_INFINITY : undefined);
   const onNote = (text: string) => terminal.note(text);
   const { name, changesUntil, lines } = await openState(target, {
     wanted,

@@ -252,13 +252,13 @@ function choiceIn(terminal: Terminal, place: string | undefined, options: Restor
   const onPlanned = options.dryRun
     ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`)
     : undefined;
-  return { ...options, onPlanned, place, atMs: atMsIn(options, terminal), bytesPerSecond: rateIn(options) };
+  return { ...options, onPlanned, place, atMs: atMsIn(options), bytesPerSecond: rateIn(options) };
 }
 
-export function atMsIn({ at }: Pick<RestoreCommandOptions, "at">, terminal: Terminal): number | undefined {
+export function atMsIn({ at }: Pick<RestoreCommandOptions, "at">): number | undefined {
   if (at === undefined) return undefined;
   // `now` means the newest state, even if this machine's clock is behind the cluster's.
-  return at === "now" ? Number.POSITIVE_INFINITY : timeIn(at, new SystemClock().wallMs(), terminal).getTime();
+  return at === "now" ? Number.POSITIVE_INFINITY : timeIn(at, new SystemClock().wallMs()).getTime();
 }
 
 function notesTo(terminal: Terminal) {

@@ -56,19 +56,16 @@ export function addEventCommands(cask: Command, { terminal, client, admin }: Com
     .command("replay <bucket> [webhook]")
     .description("resend the events since a given time (admin)")
     .requiredOption(...SINCE)
-    .action((bucket, target, { since }) =>
-      ask({ action: "replay", bucket, target, since: timeOf(client(), terminal(), since) }),
-    );
+    .action((bucket, target, { since }) => ask({ action: "replay", bucket, target, since: timeOf(client(), since) }));
 }
 
-function timeOf(cask: Cask, terminal: Terminal, text: string): Date {
-  return timeIn(text, cask.requests.clock.wallMs(), terminal);
+function timeOf(cask: Cask, text: string): Date {
+  return timeIn(text, cask.requests.clock.wallMs());
 }
 
 async function watch(cask: Cask, terminal: Terminal, place: string, { since, cursorFile, ...flags }: WatchFlags) {
   const { bucket, name: prefix } = placeIn(place);
-  const cursor =
-    (cursorFile && (await savedIn(cursorFile))) || (since === undefined ? undefined : timeOf(cask, terminal, since));
+  const cursor = (cursorFile && (await savedIn(cursorFile))) || (since === undefined ? undefined : timeOf(cask, since));
   const onCursor = async (text: string) => {
     if (!cursorFile) return;
     await writeFile(`${cursorFile}.new`, `${text}\n`, { flush: true });

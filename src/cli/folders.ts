@@ -139,7 +139,7 @@ export interface Period {
 export async function undeleteFolder(cask: Cask, terminal: Terminal, place: string, period: Period): Promise<void> {
   const { bucket, name: prefix } = placeIn(place);
   const hasPeriod = (period.since ?? period.until) !== undefined;
-  const wanted = hasPeriod ? await namesDeletedIn(cask, terminal, place, period) : undefined;
+  const wanted = hasPeriod ? await namesDeletedIn(cask, place, period) : undefined;
   const what = `deleted objects that can be restored${hasPeriod ? " from that time" : ""}`;
   const items = some(deletedFiles(cask, terminal, { bucket, prefix, wanted }), place, what);
   await runWithProgress(terminal, { done: "restored", place, items }, async ({ name }) => {
@@ -154,10 +154,10 @@ export async function undeleteFolder(cask: Cask, terminal: Terminal, place: stri
 }
 
 /** Returns the object keys whose last change is a deletion within the period. */
-async function namesDeletedIn(cask: Cask, terminal: Terminal, place: string, period: Period): Promise<Set<string>> {
+async function namesDeletedIn(cask: Cask, place: string, period: Period): Promise<Set<string>> {
   const { bucket, name: prefix } = placeIn(place);
   const { now } = await cask.bucket(bucket).times(prefix);
-  const timeOf = (text?: string) => (text === undefined ? undefined : timeIn(text, now.getTime(), terminal));
+  const timeOf = (text?: string) => (text === undefined ? undefined : timeIn(text, now.getTime()));
   const first = timeOf(period.since);
   const last = timeOf(period.until);
   const names = new Set<string>();

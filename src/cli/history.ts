@@ -11,7 +11,7 @@ import { placeIn } from "./transfers.ts";
 export async function resolvePointInTime(cask: Cask, terminal: Terminal, place: string, text: string): Promise<Date> {
   const { bucket, name } = placeIn(place);
   const { now, keptSince } = await cask.bucket(bucket).times(name);
-  const at = timeIn(text, now.getTime(), terminal);
+  const at = timeIn(text, now.getTime());
   terminal.note(`${place} as it was at ${localTime(at)}`);
   if (at < keptSince) {
     terminal.note(`history before ${localTime(keptSince)} may have been purged, so objects may be missing or outdated`);
@@ -57,7 +57,7 @@ export async function rollBack(cask: Cask, terminal: Terminal, place: string, op
     throw new CaskError("NOT_FOUND", `${place} has no objects, and no earlier ones are kept: check the bucket and key`);
   }
   const { now } = await files.times(prefix);
-  const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime(), terminal);
+  const until = options.until === undefined ? undefined : timeIn(options.until, now.getTime());
   const isFile = prefix !== "" && !prefix.endsWith("/");
   const madePublic = new Set<string>();
   const onMadePublic = (name: string) => {

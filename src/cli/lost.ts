@@ -15,7 +15,6 @@ export async function listLost(cask: Cask, terminal: Terminal): Promise<void> {
   }
   if (files.lost > 0) {
     terminal.note(`no node has the bytes of ${formatCount(files.lost, "object")}: "cask restore" restores them`);
-    terminal.note('before you delete anything, try "cask verify --recover"');
   }
   if (blobs.lost > 0) {
     terminal.note(

@@ -250,11 +250,8 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
   cask
     .command("verify [place]")
     .description("read all objects and blobs, or <bucket>/<prefix>, and list the damaged ones (admin)")
-    .option("--recover", "rebuild objects from the node's quarantine, if their content can be verified")
     .addHelpText("after", "\nThe exit code is 2 if any version or blob is damaged, and otherwise 1 if any is unknown.")
-    .action(async (place, { recover }) =>
-      (await import("./verify.ts")).verify(admin(), terminal(), { place, recover }),
-    );
+    .action(async (place) => (await import("./verify.ts")).verify(admin(), terminal(), { place }));
 }
 
 const ENDPOINT_OPTION = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;

@@ -3,7 +3,7 @@ import { SystemClock } from "../core/async/clock.ts";
 import { hasCode, messageOf } from "../core/errors.ts";
 import { pathTo } from "../protocol/routes.ts";
 import type { Retirement } from "../protocol/status.ts";
-import { post, timeoutMsOf, withUncheckedStorage } from "./operations.ts";
+import { post, timeoutMsOf } from "./operations.ts";
 import type { Terminal } from "./terminal.ts";
 
 const POLL_MS = 2_000;
@@ -41,7 +41,6 @@ export async function retire(cask: Cask, terminal: Terminal, name: string, optio
       return { ...progress, text: messageOf(error) }; // the node may be restarting
     });
   }
-  progress = await withUncheckedStorage(cask, progress, clock.nowMs() - begunMs);
   const isDone = progress.state === "done";
   const advice = `${name} is not retired yet. Don't switch it off, and run this command again`;
   await terminal.result(progress, isDone ? progress.text : `${progress.text}\n${advice}`);

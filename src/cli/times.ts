@@ -1,6 +1,5 @@
 import { CaskError } from "../core/errors.ts";
-import { monthsWarning, parseDuration } from "../core/quantities.ts";
-import type { Terminal } from "./terminal.ts";
+import { parseDuration } from "../core/quantities.ts";
 
 /** A snapshot is named by its time in UTC, with dashes in place of the colons. */
 const SNAPSHOT_TIME = /t(\d\d)-(\d\d)-(\d\d(?:\.\d+)?z)$/;
@@ -20,10 +19,12 @@ function withIsoSpelling(text: string): string {
 }
 
 /** Returns NaN for a text that is no time, or that people would read in different ways, such as 12/11/2026. */
-function msIn(text: string, nowMs: number): number {
+function msIn(given: string, nowMs: number): number {
+  // A duration keeps its case, because "6M" may mean months.
+  if (/ ago$/i.test(given)) return nowMs - parseDuration(given.replace(/ ago$/i, ""));
+  const text = given.toLowerCase();
   if (text === "now") return nowMs;
   if (text === "yesterday") return nowMs - parseDuration("1d");
-  if (text.endsWith(" ago")) return nowMs - parseDuration(text.replace(/ ago$/, ""));
   const ofHttp = new Date(text);
   if (ofHttp.toUTCString().toLowerCase() === text) return ofHttp.getTime();
   const dated = /^\d\d:\d\d(:\d\d)?$/.test(text) ? `${localTime(new Date(nowMs)).slice(0, 10)} ${text}` : text;
@@ -33,8 +34,8 @@ function msIn(text: string, nowMs: number): number {
 }
 
 /** Reads the forms that docs/history.md lists. Without a zone, a time is local. */
-export function timeIn(text: string, nowMs: number, terminal: Pick<Terminal, "note">): Date {
-  const ms = msIn(text.trim().toLowerCase(), nowMs);
+export function timeIn(text: string, nowMs: number): Date {
+  const ms = msIn(text.trim(), nowMs);
   if (!(ms >= 0)) {
     throw new CaskError(
       "BAD_REQUEST",
@@ -42,9 +43,6 @@ export function timeIn(text: string, nowMs: number, terminal: Pick<Terminal, "no
     );
   }
   if (ms > nowMs + 60_000) throw new CaskError("BAD_REQUEST", `${localTime(new Date(ms))} is in the future`);
-  const duration = /^(.*) ago$/i.exec(text.trim())?.[1];
-  const warning = duration && monthsWarning(duration);
-  if (warning) terminal.note(`warning: ${duration} ${warning}`);
   return new Date(ms);
 }
 

@@ -14,18 +14,15 @@ const EXIT_DAMAGED = 2;
 export interface VerifyOptions {
   /** BUCKET or BUCKET/PREFIX. Default: all buckets. */
   readonly place?: string | undefined;
-  readonly recover?: boolean | undefined;
 }
 
-/**
- * Lets a node read all versions and blobs. Prints those that are damaged, unknown or recovered, and then the totals.
- */
-export async function verify(cask: Cask, terminal: Terminal, { place = "", recover }: VerifyOptions): Promise<void> {
+/** Lets a node read all versions and blobs. Prints those that are damaged or unknown, and then the totals. */
+export async function verify(cask: Cask, terminal: Terminal, { place = "" }: VerifyOptions): Promise<void> {
   const { clock } = cask.requests;
   const path = `${pathTo("verify")}?${new URLSearchParams({ place })}`;
-  let totals: VerifyProgress = { checked: 0, good: 0, damaged: 0, unknown: 0, recovered: 0 };
+  let totals: VerifyProgress = { checked: 0, good: 0, damaged: 0, unknown: 0 };
   let notedMs = clock.nowMs();
-  for await (const line of requestList<VerifyLine>(cask, path, recover ? "POST" : "GET")) {
+  for await (const line of requestList<VerifyLine>(cask, path)) {
     if ("state" in line) await terminal.result(line, describeFinding(line));
     if ("blob" in line) await terminal.result(line.blob, describeBlob(line.blob));
     if ("checked" in line) totals = line;
@@ -36,8 +33,7 @@ export async function verify(cask: Cask, terminal: Terminal, { place = "", recov
   await terminal.result(totals, describeTotals(totals));
 
   if (totals.damaged > 0) {
-    const advice = recover ? "copy the damaged objects again, or restore them" : 'try "cask verify --recover"';
-    terminal.note(`${advice}: see "Damaged objects" in docs/recovery.md`);
+    terminal.note('restore the damaged objects, or upload them again: see "Damaged objects" in docs/recovery.md');
   }
   const { blobs, blobs_unlisted: unlisted } = totals;
   if (blobs?.damaged) terminal.note('restore each damaged blob with "cask restore TARGET sha1:…", or upload it again');
@@ -47,19 +43,17 @@ export async function verify(cask: Cask, terminal: Terminal, { place = "", recov
 }
 
 function describeBlob({ key, state, reason }: BlobFinding): string {
-  return `${state.padEnd("recovered".length)}  ${key}: ${reason}`;
+  return `${state}  ${key}: ${reason}`;
 }
 
 function describeFinding(finding: Finding): string {
   const version = finding.is_latest ? "" : ` (version ${finding.version_id})`;
   const object = `${finding.bucket}/${finding.name}${version}`;
-  if (finding.state === "good") return `recovered  ${object}`;
-  return `${finding.state.padEnd("recovered".length)}  ${object}: ${finding.reason}`;
+  return `${finding.state}  ${object}: ${finding.reason}`;
 }
 
 function describeTotals(totals: VerifyProgress): string {
   const parts = [describeCounts(totals, "version")];
-  if (totals.recovered > 0) parts.push(`recovered ${totals.recovered}`);
   if (totals.blobs) parts.push(describeCounts(totals.blobs, "blob"));
   return parts.join("; ");
 }

@@ -354,7 +354,7 @@ export class Cluster {
    * it counts in quorums and for 404s, as in a network partition.
    *
    * No handshake can show which cluster a stranger belongs to. A node with data therefore only names it in the status.
-   * An empty node counts it, since it may have replaced a machine of that cluster, but is not yet bound to that cluster.
+   * An empty node counts it, since it may have replaced a machine of that cluster, but is not bound to it yet.
    */
   async observedTooOld(nodeInfo: NodeInfo): Promise<void> {
     const { uuid, base_url: baseUrl, store, version } = nodeInfo;

@@ -5,7 +5,7 @@
 
 /**
  * No host has a name in this domain (RFC 6761). The address itself must be made unusable, because nodes pass their
- * members' addresses on, also to older versions.
+ * members' addresses on.
  */
 const FORMER_DOMAIN = ".invalid";
 

@@ -12,7 +12,7 @@ export interface KeyComparison {
  * Compares the access keys of this node with those of all members. A node without keys would open
  * the whole cluster to everybody. It closes if at least as many nodes have keys as have none, so
  * the last nodes keep serving while keys are introduced one node after the other. `own`: the
- * digests of this node's keys, one for each cluster secret. Members without a digest have an older version.
+ * digests of this node's keys, one for each cluster secret. Members without a digest are Go nodes or unmet.
  */
 export function compareKeys(own: readonly string[], members: readonly Member[]): KeyComparison {
   const others = members.filter(({ nodeInfo }) => nodeInfo.access_keys !== ""); // also while they are stopped

@@ -8,7 +8,6 @@ import { encodingWarning } from "../core/text.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import { readTextFile } from "./text-file.ts";
-import type { Setting } from "./validators.ts";
 
 /** Gossip metadata besides UUID, base URL, zone, and secret. */
 export const GOSSIP_METADATA_REST_BYTES = 280;
@@ -104,7 +103,6 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
     }
   }
   if (values.CASK_ACCESS_KEYS.length === 0) yield* warningsIfOpen(values);
-  yield* unclearValues(env);
   // "20" means 20 bytes per second, but was probably meant as megabytes.
   for (const name of ["CASK_REPAIR_RATE", "CASK_SCRUB_RATE"] as const) {
     if (values[name] >= LOW_RATE_BYTES) continue;
@@ -132,14 +130,6 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
     "take over the cluster; set it to accept, then to true, as soon as there are no Go nodes";
   if (values.CASK_VNODES !== 16) {
     yield "CASK_VNODES is not 16: Go nodes in this cluster place blobs differently; set 16 as long as there are any";
-  }
-}
-
-function* unclearValues(env: Readonly<Record<string, string | undefined>>): Iterable<string> {
-  for (const [name, { warningFor }] of Object.entries<Setting>(SETTINGS)) {
-    const text = env[name]?.trim();
-    const warning = text && warningFor?.(text);
-    if (warning) yield `${name}=${text} ${warning}`;
   }
 }
 

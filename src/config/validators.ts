@@ -5,7 +5,7 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
 import { formatDuration } from "../core/format.ts";
 import { inNetworks } from "../core/networks.ts";
-import { isBitRate, monthsWarning, parseDuration, parseRate, parseSize } from "../core/quantities.ts";
+import { isBitRate, parseDuration, parseRate, parseSize } from "../core/quantities.ts";
 import { readWebhooks } from "../core/webhook.ts";
 import { Pattern } from "../iam/policy/pattern.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
@@ -24,8 +24,6 @@ export interface Setting {
   readonly secret?: true;
   /** Spells out a valid value whose units could be misread. */
   readonly inWords?: (text: string) => string;
-  /** Returns a warning, to follow `NAME=VALUE`, if a valid value may not mean what the operator intends. */
-  readonly warningFor?: (text: string) => string | null;
 }
 
 interface Row extends Omit<Setting, "shown"> {
@@ -39,7 +37,7 @@ interface Row extends Omit<Setting, "shown"> {
 /** Makes a validator for envalid. `read` throws an Error that says what is expected. */
 function validator<T extends NonNullable<unknown>>(
   read: (text: string) => T,
-  explanations: Pick<Setting, "inWords" | "warningFor"> = {},
+  explanations: Pick<Setting, "inWords"> = {},
 ) {
   function describe(row: Row & { readonly default: string }): RequiredValidatorSpec<T> & Setting;
   function describe(row: Row & { readonly default?: undefined }): OptionalValidatorSpec<T> & Setting;
@@ -103,11 +101,11 @@ const YEAR_SECONDS = 365 * 86_400;
 
 function duration(min: number, max: number, shownMax: string) {
   const read = (text: string) => {
-    const ms = parseDuration(text.toLowerCase(), "s");
+    const ms = parseDuration(text, "s");
     if (ms >= min * 1_000 && ms <= max * 1_000) return ms;
     throw new Error(`expected seconds, or a time such as 10m or 1h30m, from ${min} seconds to ${shownMax}`);
   };
-  return validator(read, { inWords: (value) => formatDuration(read(value)), warningFor: monthsWarning });
+  return validator(read, { inWords: (value) => formatDuration(read(value)) });
 }
 
 /** For timers: "90", "0.5", "10m", "1.5h", "1h30m". Returns milliseconds. */

@@ -3,8 +3,6 @@
  * so that the caller's range check refuses it.
  */
 
-import { formatDuration } from "./format.ts";
-
 type Units = ReadonlyMap<string, number>;
 
 /** `factors`: by the spellings of each unit, separated by spaces. */
@@ -48,16 +46,6 @@ export function parseDuration(text: string, defaultUnit?: "s"): number {
   if (terms.some((term) => term.endsWith("M"))) return Number.NaN;
   const unit = terms.length === 1 ? defaultUnit : undefined;
   return Math.round(terms.reduce((sum, term) => sum + amountIn(term, TIME_UNITS, unit), 0));
-}
-
-/**
- * Settings and points in time ignore case, so they read "6M" as six minutes. Returns the warning that such a duration
- * needs, to follow its name, or null for any other.
- */
-export function monthsWarning(duration: string): string | null {
-  if (!/\d\s*M(?![A-Za-z])/.test(duration)) return null;
-  const inWords = formatDuration(parseDuration(duration.toLowerCase()));
-  return `means ${inWords}, because M is minutes here. For months, write days, such as 180d. For minutes, write m`;
 }
 
 /** Returns the bytes in "1073741824", "512MiB", "1.5 GiB", "10GB", "10G" or "10Gi". */

@@ -43,7 +43,7 @@ export class KeySelector {
   private readonly options: KeySelectorOptions;
   private readonly comparing = new SharedRun(() => this.compare());
   private readonly flags: () => ReadonlySet<string>;
-  /** The peers' reports by address. A report is null if the peer did not respond, or runs an older release. */
+  /** The peers' reports by address. A report is null if the peer did not respond. */
   private reports: ReadonlyMap<string, EncryptionReport | null> | undefined;
   private wantsCustomerKeys = false;
   /** The last result of `neededKeys`, and a text that changes with whatever it depends on. */
@@ -221,7 +221,7 @@ export class KeySelector {
 
   private notShared(id: string): CaskError {
     const lacking = [...(this.reports ?? [])].filter(([, report]) => !hasKey(report, id));
-    const why = lacking.map(([url, report]) => `${url} ${report ? "lacks it" : "is down, or must be upgraded"}`);
+    const why = lacking.map(([url, report]) => `${url} ${report ? "lacks it" : "is down"}`);
     const what = id === CUSTOMER_KEY ? "that they support customer-provided keys (SSE-C)" : `the key ${id}`;
     return new CaskError("DONT_KNOW", `all nodes must confirm ${what} once: ${why.join("; ")}`);
   }

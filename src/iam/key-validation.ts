@@ -32,8 +32,8 @@ export function hasState({ policies, isDisabled }: NewKey): boolean {
 }
 
 /**
- * The associated data for a stored secret. A release that does not know one of the key's limits can't decrypt it.
- * `isRestricted`: the key has or had policies, or was disabled.
+ * The associated data for a stored secret, so that it can't be decrypted with other limits. `isRestricted`: the key had
+ * policies or was disabled when its secret was encrypted. Both can change without that, so readers try either value.
  */
 export function contextOf(key: NewKey, isRestricted = hasState(key)): string {
   const { name, right, buckets, grants, endsMs, isUser, account } = key;

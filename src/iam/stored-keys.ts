@@ -221,16 +221,14 @@ export class StoredKeys {
   /**
    * The HMAC keys of an access key's login cookies and share links: the first signs, and all verify.
    *
-   * Older releases sign with the bare secret, so it stays valid. But users may share a secret, so they sign with one
-   * that is bound to their name. Once a name has had another secret, only the bound one counts, so that revoked cookies
-   * stay revoked.
+   * Users may share a secret, so they sign with one that is bound to their name. So does any key whose name has had
+   * another secret, so that revoked cookies stay revoked. Other keys sign with the bare secret.
    */
   signingKeysOf({ name, secret, isUser }: AccessKey): readonly [string, ...string[]] {
     const row = this.known.valid.get(name);
     if (!row) return [secret];
     const bound = JSON.stringify([name, validSinceMs(row), secret]);
-    if (row.revokedMs !== undefined) return [bound];
-    return isUser ? [bound, secret] : [secret, bound];
+    return isUser || row.revokedMs !== undefined ? [bound] : [secret, bound];
   }
 
   /** Finds an access key by its secret. Without a name, the secret is a bearer token. */
@@ -386,7 +384,6 @@ export class StoredKeys {
 
       const keepsSecret = former !== undefined && this.open(intact(former))?.secret === secret;
       if (keepsSecret && !this.isConfigured(name)) {
-        if (isDisabled) await this.hideFromOlderNodes(former);
         if (isDisabled !== Boolean(former.isDisabled)) await rows.setDisabled(former.id, isDisabled);
         return;
       }
@@ -433,12 +430,9 @@ export class StoredKeys {
     return this.change(async (rows) => {
       if (this.isConfigured(name))
         throw new CaskError("BAD_REQUEST", `${name} is in CASK_ACCESS_KEYS: change it there`);
-      const find = () => rows.all().find((row) => row.name === name);
-      const before = find();
-      if (!before) throw new NoSuchAccessKey(name);
-      await write(rows, intact(before));
-      const after = find();
-      if (after && hasState(after)) await this.hideFromOlderNodes(after);
+      const key = rows.all().find((row) => row.name === name);
+      if (!key) throw new NoSuchAccessKey(name);
+      await write(rows, intact(key));
     });
   }
 
@@ -452,16 +446,11 @@ export class StoredKeys {
     return result;
   }
 
-  /** Re-encrypts the secret so that older releases can't use the key: they would ignore its status and policies. */
-  private async hideFromOlderNodes(row: SealedKey): Promise<void> {
-    if (!row.isUser && this.seals.decrypt(row.sealed, contextOf(row, false)) !== null) await this.reseal(row, true);
-  }
-
-  /** Encrypts a key's secret for all cluster secrets. `isRestricted`: as in `contextOf`. */
-  private async reseal(row: SealedKey, isRestricted?: true): Promise<void> {
+  /** Encrypts a key's secret for all cluster secrets. */
+  private async reseal(row: SealedKey): Promise<void> {
     await this.rows.update(row, (current) => {
       const key = this.open(current);
-      const renewed = key && this.seals.encrypt(key.secret, contextOf(key, isRestricted));
+      const renewed = key && this.seals.encrypt(key.secret, contextOf(key));
       return { sealed: { ...current.sealed, ...renewed } };
     });
   }

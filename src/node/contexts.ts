@@ -4,7 +4,6 @@ import { networkShareOf } from "../core/network-share.ts";
 import { Traffic } from "../core/traffic.ts";
 import { BUILD } from "../core/version.ts";
 import { requestLog } from "../http/server/request-log.ts";
-import { Recovery } from "../objects/verify/recovery.ts";
 import { Verifier } from "../objects/verify/verifier.ts";
 import { effectiveCompat } from "../s3/minio/compat.ts";
 import type { BaseContext, LivePage, MainPortContexts, S3Context, StatusContext } from "../serving/context.ts";
@@ -159,12 +158,6 @@ export function mainPortContexts(
         metastore: parts.metastore,
         view: () => members.cluster.view(),
         clock: base.clock,
-      }),
-      recovery: new Recovery({
-        buckets: base.objects.buckets,
-        metastore: parts.metastore,
-        backend: parts.opened.backend,
-        put: parts.blobs.put,
       }),
       cacheBuckets: [CACHE_BUCKET, ...config.CASK_CACHE_SPACES],
       localPeer: replicas.localPeer,

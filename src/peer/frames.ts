@@ -12,7 +12,7 @@ import { KIB } from "../core/limits.ts";
 import type { ByteRange } from "./peer.ts";
 import { responseReader } from "./response-reader.ts";
 
-/** A node asks for frames in `Accept`. Nodes before version 0.6 ignore that, and send plain bytes. */
+/** A node asks for frames in `Accept`. Go nodes do not, and get plain bytes. */
 export const FRAMES_TYPE = "application/vnd.cask.frames";
 
 /** The receiver holds one payload in memory for each download. */

@@ -45,7 +45,7 @@ export type BackupLine =
   | { readonly done: true }
   | { readonly error: string };
 
-/** What a restore needs to limit access or roll it back. Since 0.10. */
+/** What a restore needs to limit access or roll it back. */
 export type AccessRequest =
   /** Fails with PRECONDITION_FAILED unless both have the same text. */
   | { readonly kind: "comparePolicies"; readonly policies: readonly [SealedPolicy, SealedPolicy] }
@@ -57,9 +57,7 @@ export type AccessRequest =
   | { readonly kind: "removePolicy" | "removeKey"; readonly name: string }
   | ({ readonly kind: "setAcl"; readonly id: string; readonly acl?: Acl | undefined } & ObjectLocation)
   /** Removes the ACL of the current version. Fails with PRECONDITION_FAILED unless that has the ETag `expected`. */
-  | ({ readonly kind: "dropAcl"; readonly expected: string } & ObjectLocation)
-  /** See `ClusterState.first_restored_state`. */
-  | { readonly kind: "noteFirstState"; readonly state: string };
+  | ({ readonly kind: "dropAcl"; readonly expected: string } & ObjectLocation);
 
 /** The first line of `POST /backup/`. The contents of an object follow. */
 export type RestoreLine =
@@ -95,10 +93,10 @@ export interface ClusterState {
   readonly encrypted_target?: string | undefined;
   /** Only with `encrypted_target`. See `EncryptedBackup`. */
   readonly has_seen_key?: boolean | undefined;
-  /** Whether identities of an OIDC provider can get the stored policies. Since 0.10. */
-  readonly has_web_identities?: boolean;
-  /** Identifies what was restored with `--replace` while the cluster had nothing, or null. Since 0.10. */
-  readonly first_restored_state?: string | null;
+  /** Whether identities of an OIDC provider can get the stored policies. */
+  readonly has_web_identities: boolean;
+  /** Nothing reads this, but the CLI of 0.10 refuses `--rollback-access` without it. */
+  readonly first_restored_state: null;
   /** Only with `?position=`: whether the cluster has all changes up to that position. */
   readonly has_position?: boolean;
 }
@@ -114,7 +112,7 @@ export interface LostFile {
 /** One line of `GET /files-lost/`. `checked` shows the progress. The last one has `done` or `error`. */
 export type LostLine =
   | LostFile
-  /** Nested, because a CLI before 0.7 takes any line with a `state` for an object. */
+  /** Nested, because a line with a `state` stands for an object. */
   | { readonly blob: LostBlob }
   | { readonly checked: number }
   | { readonly done: true }

@@ -63,7 +63,7 @@ export type RunnerMessage =
 /** `continuous_backup` in `GET /status/`. */
 export interface ContinuousBackupStatus {
   readonly target: string;
-  /** Whether the target is encrypted with a password. It is null if that is unknown, and missing on nodes up to 0.8. */
+  /** Whether the target is encrypted with a password. It is null if that is unknown. */
   readonly encrypted?: boolean | null;
   /** The URL of the node that runs the backup. */
   readonly runner: string | null;

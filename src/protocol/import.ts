@@ -86,7 +86,7 @@ export const importRequestIn = parserOf(REQUEST, (field) => `the field ${field} 
 
 /** What an import must know about the cluster. */
 export interface Destination {
-  /** Nodes up to 0.9 leave this out. */
+  /** The command refuses a node that leaves this out. */
   readonly protocolVersion?: number;
   /** The access keys that were created in cask, and that earlier runs have seen in this source too. */
   readonly sharedKeys: readonly string[];

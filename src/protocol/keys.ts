@@ -14,8 +14,8 @@ export interface KeyList {
 
 /** The response of `POST /keys/`. */
 export interface AddedKey extends WithEnd<AccessKey> {
-  /** The access key's buckets that do not exist. Older releases omit this field. */
-  readonly missing_buckets?: readonly string[];
+  /** The access key's buckets that do not exist. */
+  readonly missing_buckets: readonly string[];
   readonly examples: Readonly<Record<string, string>>;
 }
 

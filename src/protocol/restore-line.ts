@@ -89,7 +89,6 @@ const ACCESS_REQUEST = v.variant("kind", [
   v.strictObject({ kind: v.picklist(["removePolicy", "removeKey"]), name: text }),
   v.strictObject({ kind: v.literal("setAcl"), bucket: text, name: text, id, acl: ATTRIBUTES.acl }),
   v.strictObject({ kind: v.literal("dropAcl"), bucket: text, name: text, expected: text }),
-  v.strictObject({ kind: v.literal("noteFirstState"), state: v.pipe(text, v.maxLength(1_000)) }),
 ]);
 
 /** The body of `POST /backup-state/`. See `BackupReport`. */

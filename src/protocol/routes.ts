@@ -72,7 +72,7 @@ const TABLE = {
   "files-lost": { at: ["/files-lost/"], methods: { GET: "operate" } },
   blobs: { at: ["/blobs/"], methods: { GET: "operate" } },
   "blobs-missing": { at: ["/blobs/missing/"], methods: { POST: "operate" } },
-  verify: { at: ["/verify/"], methods: { GET: "operate", POST: "operate" } },
+  verify: { at: ["/verify/"], methods: { GET: "operate" } },
   encryption: { at: ["/encryption/"], methods: { POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },
   "backup-content": { at: ["/backup/<key>/"], methods: { GET: "operate", PUT: "operate" } },

@@ -1,15 +1,13 @@
 import type { Verdict } from "../objects/verify/content-check.ts";
 
-/** A version that is not good, or that was recovered. */
-export type Finding = Verdict & {
+/** A version that is not good. */
+export type Finding = Exclude<Verdict, { state: "good" }> & {
   readonly bucket: string;
   readonly name: string;
   /** The version id, as S3 clients see it. */
   readonly version_id: string;
   readonly is_latest: boolean;
   readonly size: number;
-  /** A blob was rebuilt from quarantine. `state` describes the version after that. */
-  readonly recovered: boolean;
 };
 
 /** A standalone blob that is not good. */
@@ -25,17 +23,16 @@ export interface VerdictCounts {
 
 /** Counts of versions. */
 export interface VerifyProgress extends VerdictCounts {
-  recovered: number;
   /** Counts of standalone blobs, if there are any. */
   blobs?: VerdictCounts;
   /** Why there may be further standalone blobs. */
   blobs_unlisted?: string;
 }
 
-/** One line of `GET /verify/` or `POST /verify/`. The last one has `done` or `error`. */
+/** One line of `GET /verify/`. The last one has `done` or `error`. */
 export type VerifyLine =
   | Finding
-  /** Nested, because a CLI before 0.7 takes any line with a `state` for a version. */
+  /** Nested, because a line with a `state` stands for a version. */
   | { readonly blob: BlobFinding }
   | VerifyProgress
   | { readonly done: true }

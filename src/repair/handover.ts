@@ -36,7 +36,7 @@ interface Replica {
   readonly sizeBytes: number;
   readonly holders: readonly ViewNode[];
   readonly lacking: readonly ViewNode[];
-  /** The nodes that report the blob as deleted. Older nodes reveal that only by refusing an upload. */
+  /** The nodes that report the blob as deleted. */
   readonly refusing: readonly ViewNode[];
 }
 
@@ -157,7 +157,7 @@ export class Handover {
    * Unlike a drain, it can't ask its own row whether the blob is in use: this node stores no deletion any more, so its
    * rows would protect exactly the blobs that it must get rid of. That leaves a gap. A rebuild from footers can
    * revive a version whose blob the peers have collected, and they refuse that blob until they have pulled the revived
-   * row, or for good if they run 0.8. If this node's disk fills up in that time, it deletes the replica. What it loses
+   * row. If this node's disk fills up in that time, it deletes the replica. What it loses
    * then is an object that had been deleted, and whose keep period had passed. `docs/recovery.md` states that limit.
    *
    * `view` must be the one in which the peers were asked. In a later one, the cluster may have shrunk to this node.

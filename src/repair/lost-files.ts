@@ -140,7 +140,7 @@ export class LostFiles {
     if (counts.lost > (this.counts?.lost ?? 0)) {
       log.error(
         {},
-        `no node has the bytes of ${counts.lost} objects: "cask lost" lists them, "cask restore" restores them, and "cask verify --recover" may rebuild damaged copies`,
+        `no node has the bytes of ${counts.lost} objects: "cask lost" lists them, and "cask restore" restores them`,
       );
     }
     this.result = { counts, lackedMembers };

@@ -94,7 +94,7 @@ export function countsAsOwner(node: ViewNode): boolean {
 
 /**
  * The live nodes whose replicas may make that of `own` surplus. A drive that stands in for a full one counts only once
- * `own` is short of space. Until then, a node before 0.7 would send a trimmed replica back.
+ * `own` is short of space.
  */
 export function nodesAheadOf(own: ViewNode, order: readonly ViewNode[]): ViewNode[] {
   const mayHold = (node: ViewNode) => node.zone === own.zone || accepts(node, "rebalance");

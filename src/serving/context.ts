@@ -45,7 +45,6 @@ import type { Objects } from "../objects/objects.ts";
 import type { BlobVerifier } from "../objects/standalone/blob-verifier.ts";
 import type { LostBlobs } from "../objects/standalone/lost-blobs.ts";
 import type { UniqueObjects } from "../objects/unique-objects.ts";
-import type { Recovery } from "../objects/verify/recovery.ts";
 import type { Verifier } from "../objects/verify/verifier.ts";
 import type { EncryptedBackup } from "../protocol/backup.ts";
 import type { ContinuousBackupStatus } from "../protocol/continuous-backup.ts";
@@ -214,7 +213,6 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly heartbeat: Pick<Heartbeat, "receive">;
   readonly forget: Pick<Forget, "find" | "forget">;
   readonly verifier: Verifier;
-  readonly recovery: Recovery;
   readonly journal: UploadJournal;
   readonly blobListing: BlobListing;
   readonly blobVerifier: BlobVerifier;

@@ -143,8 +143,6 @@ export interface Backend {
   quarantinedKeys(): Key[];
   /** Returns the last `maxBytes` of each quarantined replica of a blob, unverified. */
   quarantinedTails(key: Key, maxBytes: number): Promise<Uint8Array[]>;
-  /** Yields the first `maxBytes` of each quarantined replica of a blob, unverified. Only for disks. */
-  readQuarantined?(key: Key, maxBytes: number): AsyncIterable<Uint8Array>;
   /** Deletes the quarantined replicas of the chosen blobs. Only for volumes that outlast the process. */
   deleteQuarantined?(isChosen: (key: Key) => boolean): Promise<void>;
   /**

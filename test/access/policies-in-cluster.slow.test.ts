@@ -1,6 +1,5 @@
 import { Access } from "../../src/access/access.ts";
 import { TemporaryCredentials } from "../../src/access/temporary-credentials.ts";
-import { BucketRequests } from "../../src/buckets/bucket-requests.ts";
 import { BucketStatements } from "../../src/buckets/bucket-statements.ts";
 import { Buckets } from "../../src/buckets/buckets.ts";
 import { type AccessKey, readAccessKeys } from "../../src/core/access-key.ts";
@@ -97,16 +96,11 @@ test("a session outlives a repeated script and a rotation, but not the removal o
   ]);
 });
 
-test("older nodes can't decrypt a key that gets a policy, and keep buckets from getting a Deny", async () => {
+test("a key that gets a policy keeps its secret", async () => {
   const { a } = await openCluster();
   const { secret } = await a.stored.add({ name: "old", right: "read", buckets: null });
-  const asOlder = async () =>
-    a.stored.seals.decrypt((await a.stored.current())[1]?.sealed ?? {}, '["old","read",null]');
-  expect(await asOlder()).toBe(secret);
   await a.policies.attach("old", ["reader"], "attach");
-  expect(await asOlder()).toBeNull();
   expect(a.access.keyOf("old")?.secret).toEqual(secret);
-  await expect(new BucketRequests(stub(a)).set("docs", DENYING)).rejects.toThrow("upgrade them first");
 });
 
 test("a node that missed a bucket policy's Deny, or has a new disk, fetches it before it decides", async () => {

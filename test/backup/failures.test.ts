@@ -103,16 +103,20 @@ describe("with a file and a blob", () => {
   const file = { id: "1", bucket: "docs", name: "a", expiresMs: null, sizeBytes: 4, details };
   type Transfer = (content: string, request?: { body?: () => AsyncIterable<Uint8Array> }) => Promise<Response | null>;
 
-  function cluster(names: object[], keys: string[], transfer: Transfer): Cask {
+  function cluster(names: object[], keys: string[], transfer: Transfer, nowMs = Date.now()): Cask {
     const send: Transfer = async (path, request) => {
       if (path === "/backup/?blobs") return listOf({ keys }, { done: true });
-      if (path === "/files-lost/") return null;
+      if (path === "/files-lost/") return listOf({ done: true });
       return path === "/backup/?versions&encrypted&rewritten&position"
         ? listOf(...names, { done: true })
         : transfer(path.includes(BLOB) ? "a blob" : "file", request);
     };
     return stub({
-      requests: { send, json: async () => ({}), clock: new ManualClock() },
+      requests: {
+        send,
+        json: async () => ({ time_ms: nowMs, volumes: [], has_web_identities: false }),
+        clock: new ManualClock(),
+      },
     });
   }
 
@@ -185,7 +189,7 @@ describe("with a file and a blob", () => {
     [1_004, []],
     [1_005, ["would expire at once: docs/a"]],
   ])("a restore at %i ms notes %j", async (nowMs, notes) => {
-    const cask = cluster([{ bucket: "docs", settings: { ttlSeconds: 1 } }], [], async () => new Response());
+    const cask = cluster([{ bucket: "docs", settings: { ttlSeconds: 1 } }], [], async () => new Response(), nowMs);
     const onNote = jest.fn();
     const result = await restore({ ...(await saved()), cask, onNote, place: "docs", clock: new ManualClock(nowMs) });
     expect([result.expired, result.restored, onNote.mock.calls.flat()]).toEqual([

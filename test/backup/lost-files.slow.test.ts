@@ -69,9 +69,7 @@ test("the cluster reports a lost file by itself, and a restore brings it back", 
     /PROBLEM: .*Lost objects: .* of 1 object\..*exit 1$/s.test(await cask("status")),
   );
   expect(await (await fetch(`${node.url}/metrics`)).text()).toContain("\ncask_files_lost 1\n");
-  expect(await cask("lost")).toMatch(
-    /^lost +docs\/a\nno node has the bytes of 1 object: .*\n.*"cask verify --recover"\nexit 1$/,
-  );
+  expect(await cask("lost")).toMatch(/^lost +docs\/a\nno node has the bytes of 1 object: .*\nexit 1$/);
   expect(await cask("backup TARGET")).toMatch(/^WARNING: the cluster can't read 1 object.*\n.*saved 3 files/);
   expect(await cask("restore TARGET")).toMatch(/: restored 1, 2 were there already$/);
   expect(await hashOf("a")).toBe(hash("sha1", large("a")));

@@ -67,7 +67,7 @@ test("a restore that skips the newest snapshot for being empty keeps its bucket 
 
 test.each<{ later: string[]; options: Partial<RestoreOptions> }>([
   { later: ["docs/b"], options: { rollbackAccess: true } },
-  { later: [], options: { replace: true } },
+  { later: [], options: { rollbackAccess: true, replace: true } },
 ])(
   "a state that the operator asks for as it was comes back so, and says what becomes public: %j",
   async ({ later, options }) => {
@@ -81,11 +81,18 @@ test.each<{ later: string[]; options: Partial<RestoreOptions> }>([
 );
 
 test.each([false, true])("after the newest state, an older one opens no bucket, with replace: %s", async (replace) => {
-  await loseCluster(replace ? ["docs/b"] : []); // an empty cluster would give `replace` its other meaning
+  await loseCluster();
   await site.restore({ snapshot: afterClosing });
   expect(await site.restore({ snapshot: whilePublic, replace })).toMatchObject({ restored: 1 });
   expect(await isPublic()).toBe(false);
   expect(site.notes.filter((note) => note.includes("--replace"))).toEqual([]);
+});
+
+test("a state that is named with replace opens no bucket in an empty cluster", async () => {
+  await loseCluster(["docs/b"]);
+  await site.restore({ snapshot: whilePublic, replace: true });
+  expect(await isPublic()).toBe(false);
+  expect(site.notes).toContainEqual(expect.stringMatching(/^docs is private, .*--rollback-access/));
 });
 
 test.each([{ paths: [] }, { paths: ["other/b"] }])(

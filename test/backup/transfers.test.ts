@@ -63,7 +63,9 @@ function setUp({ names = [] as object[], blobs = [] as string[], saved = [] as o
     if (!request?.signal) return transfer(path, request);
     return new Response(textOf([...(path.endsWith("?blobs") ? [{ keys: blobs.map(keyOf) }] : names), { done: true }]));
   };
-  const json = jest.fn().mockResolvedValue({});
+  const json = jest
+    .fn()
+    .mockImplementation(async () => ({ time_ms: clock.wallMs(), volumes: [], has_web_identities: false }));
   const cask = stub<BackupOptions["cask"]>({ requests: { send, json, clock } });
   return { files, transfer, json, cask, target, clock, bytesPerSecond: 1e12, onProblem: jest.fn(), onNote: jest.fn() };
 }
@@ -114,16 +116,6 @@ describe("a backup", () => {
     });
     expect((await backUp(options)).sent).toBe(0);
     expect(options.clock.pendingTimers).toBe(0);
-  });
-
-  test("fetches blobs from an older node through the clients' route", async () => {
-    const options = setUp({ blobs: ["a"] });
-    options.transfer.mockRejectedValueOnce(new CaskError("BAD_REQUEST", "size")).mockResolvedValue(new Response("a"));
-    expect(await backUp(options)).toMatchObject({ blobs: 1, problems: 0 });
-    expect(options.transfer.mock.calls.map(([path]) => path)).toEqual([
-      `/backup/${keyOf("a")}/`,
-      `/file/${keyOf("a")}/`,
-    ]);
   });
 
   test("adds no snapshot to one of a later release", async () => {
@@ -197,16 +189,6 @@ describe("a restore", () => {
     expect(await concurrencyOf(options.transfer, () => restore(options))).toBe(count);
   });
 
-  test("sends blobs to an older node through the clients' route", async () => {
-    const options = setUp({ saved: [{ blob: sha1Of("a") }] });
-    options.transfer.mockRejectedValueOnce(new CaskError("BAD_METHOD", "PUT")).mockResolvedValue(new Response());
-    expect(await restore(options)).toMatchObject({ restored: 1, problems: 0 });
-    expect(options.transfer.mock.calls.map(([path]) => path)).toEqual([
-      `/backup/${keyOf("a")}/`,
-      `/file/${keyOf("a")}/`,
-    ]);
-  });
-
   test("sends 128 blobs at a time once the first ones were small", async () => {
     const options = setUp({ saved: Array(200).fill({ blob: sha1Of("a") }) });
     options.files.set(contentPath(sha1Of("a")), Buffer.from("a"));
@@ -268,7 +250,7 @@ describe("a restore", () => {
       objectLock: RETENTION,
       tags: { saved: "yes" },
     };
-    const names = [{ bucket: "docs", settings: { createdMs: 2, ...own } }];
+    const names = [{ bucket: "docs", settings: { createdMs: 2, ...own }, hasSettings: true }];
     const { lines } = await restored({ names, saved: [{ bucket: "docs", settings }] });
     expect(lines).toEqual([{ bucket: "docs", settings: { ...settings, ...kept } }]);
   });
@@ -278,7 +260,8 @@ describe("a restore", () => {
     const policy = (...ids: string[]) => forEverybody(...ids.map((id) => deny("GetObject", `docs/${id}`)));
     const former = { createdMs: 1, versioning: "Enabled", policy: policy("a", "b") };
     const saved = bucket(former);
-    const into = (settings: object) => restored({ saved, names: bucket(settings) });
+    const into = (settings: object) =>
+      restored({ saved, names: bucket(settings).map((line) => ({ ...line, hasSettings: true })) });
     expect(await into({ createdMs: 2 })).toEqual({ lines: saved, notes: [] });
     expect(await into({ createdMs: 2, policy: policy("a") })).toEqual({ lines: saved, notes: [] });
     expect(await into({ createdMs: 2, policy: policy("c") })).toEqual({
@@ -297,7 +280,7 @@ describe("a restore", () => {
       { bucket: "docs", settings: { ...DEFAULTS, ...settings }, ...more },
     ];
     const saved = bucket({ maxBytes: 4 });
-    const names = [...bucket({ quotaBytes: 9 }), listed("a")];
+    const names = [...bucket({ quotaBytes: 9 }, { hasSettings: true }), listed("a")];
     expect(await restored({ saved, names })).toEqual({
       lines: [],
       notes: [expect.stringMatching(/^docs keeps its settings/)],

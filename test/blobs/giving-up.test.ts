@@ -155,7 +155,7 @@ test("a blob that is opened for its size is closed, and a range is reported for 
   const close = jest.fn();
   Object.assign(peers[0]!, {
     has: async () => [{ state: "present", sizeBytes: null }],
-    get: async () => ({ sizeBytes: 2e6, chunks: streamOf(BYTES), close }),
+    get: async () => ({ sizeBytes: 2e6, chunks: streamOf(BYTES), close, isVerified: true }),
   });
   expect(await get.size(KEY)).toBe(2e6);
   expect(close).toHaveBeenCalled();

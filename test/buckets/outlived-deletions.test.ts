@@ -40,7 +40,6 @@ function idsFrom(firstMs: number): () => string {
 async function openBucket(more: Partial<BucketSettings> = {}) {
   const nodes = await openObjectNodes({ names: "abc" });
   const { a, network, finish } = nodes;
-  network.version = "0.9.0";
   await finish(a.objects.bucketRequests.create("docs", { ...policyOf(DENIAL, GRANT), ...PROTECTIONS, ...more }));
   const reunite = async () => {
     network.apart = "";

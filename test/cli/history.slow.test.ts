@@ -148,14 +148,14 @@ test("deletes no file whose past is forgotten, and names it", async () => {
 test("reads times, and prints them with their zone", () => {
   const nowMs = Date.UTC(2026, 11, 26);
   const ago = ["2 hours ago", "90m ago", "1 day ago", "30s ago"].map(
-    (text) => (nowMs - timeIn(text, nowMs, { note: jest.fn() }).getTime()) / 60_000,
+    (text) => (nowMs - timeIn(text, nowMs).getTime()) / 60_000,
   );
   expect(ago).toEqual([120, 90, 1_440, 0.5]);
-  expect([
-    timeIn("2026-12-24T09:00", nowMs, { note: jest.fn() }),
-    timeIn("2026-12-24", nowMs, { note: jest.fn() }),
-  ]).toEqual([new Date(2026, 11, 24, 9), new Date(2026, 11, 24)]);
-  expect(timeIn(localTime(new Date(nowMs - 1)), nowMs, { note: jest.fn() }).getTime()).toBe(nowMs - 1);
+  expect([timeIn("2026-12-24T09:00", nowMs), timeIn("2026-12-24", nowMs)]).toEqual([
+    new Date(2026, 11, 24, 9),
+    new Date(2026, 11, 24),
+  ]);
+  expect(timeIn(localTime(new Date(nowMs - 1)), nowMs).getTime()).toBe(nowMs - 1);
   for (const text of [
     "2 months ago",
     "12/11/2026",
@@ -166,7 +166,7 @@ test("reads times, and prints them with their zone", () => {
     "2027-01-01",
     "12",
   ])
-    expect(() => timeIn(text, nowMs, { note: jest.fn() })).toThrow();
+    expect(() => timeIn(text, nowMs)).toThrow();
 });
 
 const EVENING_MS = new Date(2026, 11, 28, 20).getTime();
@@ -180,5 +180,5 @@ test.each([
   ["2026-12-26t20:00z", Date.UTC(2026, 11, 26, 20)],
   ["Sat, 26 Dec 2026 20:00:00 GMT", Date.UTC(2026, 11, 26, 20)],
 ])("reads the time %s", (text, ms) => {
-  expect(timeIn(text, EVENING_MS, { note: jest.fn() }).getTime()).toBe(ms);
+  expect(timeIn(text, EVENING_MS).getTime()).toBe(ms);
 });

@@ -1,5 +1,4 @@
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "../../src/cli/operations.ts";
-import { retire } from "../../src/cli/retire.ts";
 import { type Terminal, table } from "../../src/cli/terminal.ts";
 import type { Cask } from "../../src/client/cask-on-node.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
@@ -28,8 +27,6 @@ function setUp(answers: unknown[]) {
     sent,
   };
 }
-
-const ALL_CHECKED = { scrubs: [], notices: [] };
 
 test("aligns columns", () => {
   expect(
@@ -87,7 +84,7 @@ describe("drain", () => {
     expect(started.printed).toEqual(["draining"]);
     expect(started.sent).toEqual(["/drain/ {} false"]);
     const done = { state: "done", vouched: 3, text: "can be shut down" };
-    const waited = setUp([draining, statusOf({ vouched: 1 }), statusOf(done), done, ALL_CHECKED]);
+    const waited = setUp([draining, statusOf({ vouched: 1 }), statusOf(done), done]);
     await drain(waited.cask, waited.terminal, { wait: true });
     expect(waited.printed).toEqual(["can be shut down"]);
     expect(waited.notes).toEqual(["draining"]);
@@ -96,13 +93,7 @@ describe("drain", () => {
   test("says every ten seconds what it waits for, if that has changed", async () => {
     const polls = ["a", "a", "b", "c"].flatMap((text) => Array.from({ length: 10 }, () => statusOf({ text })));
     const done = { state: "done" };
-    const { cask, terminal, notes } = setUp([
-      { ...draining, text: "0 of 3" },
-      ...polls,
-      statusOf(done),
-      done,
-      ALL_CHECKED,
-    ]);
+    const { cask, terminal, notes } = setUp([{ ...draining, text: "0 of 3" }, ...polls, statusOf(done), done]);
     await drain(cask, terminal, { wait: true });
     expect(notes).toEqual(["0 of 3", "a", "b", "c"]);
   });
@@ -110,11 +101,11 @@ describe("drain", () => {
   test("does not trust an earlier drain until the other nodes have looked at their storage", async () => {
     const done = { state: "done", text: "can be shut down" };
     const doubt = { state: "draining", text: "b checks its storage" };
-    const { cask, terminal, printed, notes, sent } = setUp([done, doubt, statusOf(done), done, ALL_CHECKED]);
+    const { cask, terminal, printed, notes, sent } = setUp([done, doubt, statusOf(done), done]);
     await drain(cask, terminal, { wait: true });
     expect(notes).toEqual([doubt.text]);
     expect(printed).toEqual([done.text]);
-    expect(sent.at(-2)).toMatch(/^\/drain\/ \{"waited_ms":"\d+"\}/);
+    expect(sent.at(-1)).toMatch(/^\/drain\/ \{"waited_ms":"\d+"\}/);
   });
 
   test("fails if somebody else cancels it, and can be canceled", async () => {
@@ -127,27 +118,12 @@ describe("drain", () => {
   });
 });
 
-test.each([
-  [{ scrubs: [], notices: [{ code: "storage_unchecked", text: "b was not checked." }] }, "b was not checked."],
-  [{ notices: [] }, "No storage was checked"],
-  [new Error("no answer"), "unknown whether all storage was checked: no answer"],
-])("drain and retire warn of storage that was not checked (%#)", async (status, warning) => {
-  const done = { state: "done", text: "switch it off" };
-  const { cask, terminal, printed } = setUp([done, done, status, done, status]);
-  await drain(cask, terminal, {});
-  expect(await retire(cask, terminal, "a", { timeout: "1s" })).toBe(true);
-  const lines = [done.text, expect.stringContaining(warning)];
-  expect(printed.map((text) => text.split("\n"))).toEqual([lines, lines]);
-});
-
 test("says which nodes did not learn that a node was removed", async () => {
   const { cask, terminal, printed } = setUp([
     { uuid: "node2", told: ["a", "b"], not_told: [{ base_url: "http://c" }] },
   ]);
   await removeNode(cask, terminal, "nod");
-  expect(printed).toEqual([
-    'removed node2 on 2 nodes; http://c did not respond: it learns of the removal later. If it runs an older version, repeat "cask remove node2" when it is back',
-  ]);
+  expect(printed).toEqual(["removed node2 on 2 nodes; http://c did not respond: it learns of the removal later"]);
 });
 
 test("a drain is watched once a second, and reported every tenth time", async () => {
@@ -156,36 +132,27 @@ test("a drain is watched once a second, and reported every tenth time", async ()
     state: i < 21 ? "draining" : "done",
     text: `${i}`,
   }));
-  const { cask, terminal, notes } = setUp([
-    first,
-    ...later.map((drain) => ({ repair: { drain } })),
-    later.at(-1),
-    ALL_CHECKED,
-  ]);
+  const { cask, terminal, notes } = setUp([first, ...later.map((drain) => ({ repair: { drain } })), later.at(-1)]);
   await drain(cask, terminal, { wait: true });
   expect(notes).toEqual(["0", "10", "20"]);
   expect(sleep.mock.calls).toEqual(Array(21).fill([1_000]));
   sleep.mockRestore();
 });
 
-test.each([
-  ["0.4.0+abc", 10],
-  ["0.10.0", 10],
-  ["0.2.0+abc", 84],
-])("beside a node of version %s that returns after 10 s, the wait ends after %i s", async (version, seconds) => {
+test("beside a node that returns after 10 s, the wait ends after 10 s", async () => {
   let nowMs = 0;
   const now = jest.spyOn(SystemClock.prototype, "nowMs").mockImplementation(() => nowMs);
   const sleep = jest.spyOn(SystemClock.prototype, "sleep").mockImplementation(async (ms) => {
     nowMs += ms;
   });
   const { cask, terminal, sent } = setUp([
-    ...Array(10).fill({ recovering: ["a waits for b"], members: [{ version, state: "dead" }] }),
-    ...Array(99).fill({ recovering: [], members: [{ version, state: "alive" }] }),
+    ...Array(10).fill({ recovering: ["a waits for b"], members: [{ state: "dead" }] }),
+    ...Array(99).fill({ recovering: [], members: [{ state: "alive" }] }),
   ]);
   const isDone = await waitForRecovery(cask, terminal, "10m");
   for (const spy of [now, sleep]) spy.mockRestore();
   expect(isDone).toBe(true);
-  expect(nowMs).toEqual(1_000 * seconds);
+  expect(nowMs).toEqual(10_000);
   expect(sent.at(-1)).toBe(`/status/?notices&waited_ms=${nowMs}`);
 });
 
@@ -237,14 +204,16 @@ test("a command fails if its result can't be written", async () => {
   await expect(removeNode(cask, terminal, "b")).rejects.toThrow("on 0 nodes");
 });
 
-test.each([
-  [{ notices: [] }, "No storage was checked, because this node has an older version"],
-  [{ scrubs: [], notices: [{ code: "storage_unchecked", text: "b was not checked." }] }, "b was not checked."],
-  [{ scrubs: [], notices: [{ code: "replicas_unreadable", text: "Unreadable.", nodes: ["b"] }] }, "b: Unreadable."],
-])("a wait that succeeds says what it can't vouch for (%#)", async (status, line) => {
-  const { cask, terminal, printed } = setUp([{ recovering: [], ...status }]);
+test("a wait that succeeds names the nodes with unreadable replicas", async () => {
+  const notices = [{ code: "replicas_unreadable", text: "Unreadable.", nodes: ["b"] }];
+  const { cask, terminal, printed } = setUp([{ recovering: [], notices }]);
   expect(await waitForRecovery(cask, terminal, "10m")).toBe(true);
-  expect(printed[0]?.split("\n")[1]).toContain(line);
+  expect(printed[0]?.split("\n")[1]).toContain("b: Unreadable.");
+});
+
+test("a wait refuses a node that is too old to look at its storage", async () => {
+  const { cask, terminal } = setUp([{ recovering: [], node: { base_url: "http://a", version: "0.9.0+a26cc5a" } }]);
+  await expect(waitForRecovery(cask, terminal, "10m")).rejects.toThrow("http://a runs cask 0.9.0");
 });
 
 test("the status says for each node when its last complete scrub began, and when the next is due", async () => {

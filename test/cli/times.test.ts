@@ -15,21 +15,16 @@ test.each([
   "2026-12-24 01:00:00 UTC-8",
   "2026-12-24 14:30 UTC+5:30",
   "1h30m ago",
+  "90m ago",
   "90 min ago",
   "5400000ms ago",
 ])("reads the time %s", (text) => {
-  expect(timeIn(text, NOW_MS, { note: jest.fn() }).getTime()).toBe(THEN_MS);
+  expect(timeIn(text, NOW_MS).getTime()).toBe(THEN_MS);
 });
 
-test.each(["2026-12-24T09-00", "2026-12-24 09:00 CST", "2026-02-30 09:00 UTC", "5 ago"])("refuses %s", (text) => {
-  expect(() => timeIn(text, NOW_MS, { note: jest.fn() })).toThrow("is not a time");
-});
-
-test.each([
-  ["90M ago", [[expect.stringContaining("warning: 90M means 1 hour 30 minutes")]]],
-  ["90m ago", []],
-])("%s counts minutes, and only a capital M gives a warning", (text, notes) => {
-  const note = jest.fn();
-  expect(timeIn(text, NOW_MS, { note }).getTime()).toBe(THEN_MS);
-  expect(note.mock.calls).toEqual(notes);
-});
+test.each(["2026-12-24T09-00", "2026-12-24 09:00 CST", "2026-02-30 09:00 UTC", "5 ago", "90M ago"])(
+  "refuses %s",
+  (text) => {
+    expect(() => timeIn(text, NOW_MS)).toThrow("is not a time");
+  },
+);

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as S3 from "@aws-sdk/client-s3";
 import { program } from "../../src/cli/program.ts";
@@ -11,7 +11,6 @@ import { SECRET, startNodes, untilComplete } from "../support/processes/local-no
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { s3ClientFor } from "../support/s3/s3-client.ts";
-import { withStrayFooter } from "../support/storage/stray-footer.ts";
 
 const Bucket = "docs";
 const CopySource = "docs/source";
@@ -87,13 +86,6 @@ async function copyAsPart(): Promise<void> {
   await s3.send(new S3.CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }));
 }
 
-async function copyWithDefaultRetention(): Promise<void> {
-  const Rule = { DefaultRetention: { Mode: "GOVERNANCE", Days: 1 } } as const;
-  const ObjectLockConfiguration = { ObjectLockEnabled: "Enabled", Rule } as const;
-  await s3.send(new S3.PutObjectLockConfigurationCommand({ Bucket, ObjectLockConfiguration }));
-  await copy();
-}
-
 async function largeReplicas(): Promise<string[]> {
   const entries = await readdir(join(root, "sha1"), { recursive: true, withFileTypes: true });
   return entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
@@ -126,52 +118,34 @@ test("intact versions of all kinds are good, and delete markers are not counted"
 test.each<[string, () => Promise<unknown>]>([
   ["a copy", () => copy()],
   ["a copied part", copyAsPart],
-  ["a copy with a legal hold", () => copy({ ObjectLockLegalHoldStatus: "ON" })],
-  ["a copy with the bucket's default retention", copyWithDefaultRetention],
-])("%s whose footer is wrong is listed, and recovered only on request", async (_what, store) => {
+])("%s whose footer is wrong is listed", async (_what, store) => {
   await storeDamaged(store, IN_FOOTER);
-
   expect(await verify()).toMatchObject({ exitCode: 2, findings: [{ name: "copy", state: "damaged" }] });
-  expect(await verify(["--recover"])).toMatchObject({ exitCode: 0, findings: [{ name: "copy", recovered: true }] });
-
-  const { Body } = await s3.send(new S3.GetObjectCommand({ Bucket, Key: "copy" }));
-  expect(CONTENT.equals(await Body!.transformToByteArray())).toBe(true);
   expect(await readdir(join(root, "quarantine"))).toHaveLength(1);
 });
 
-test("a replica whose content is wrong is not recovered", async () => {
+test("a replica whose content is wrong is damaged", async () => {
   await storeDamaged(copy, 1_000);
-  expect(await verify(["--recover"])).toMatchObject({ exitCode: 2, totals: { damaged: 1, recovered: 0 } });
-});
-
-test("content that was overwritten before it was hashed is not recovered", async () => {
-  await put("source", { Body: withStrayFooter(CONTENT, 300 * KIB, Date.now()) });
-  await storeDamaged(copy, IN_FOOTER);
-  expect(await verify(["docs/copy", "--recover"])).toMatchObject({ totals: { checked: 1, damaged: 1, recovered: 0 } });
-});
-
-test("a version stays damaged if its quarantined file was removed", async () => {
-  await storeDamaged(copy, IN_FOOTER);
-  await verify();
-  for (const name of await readdir(join(root, "quarantine"))) await rm(join(root, "quarantine", name));
-  expect(await verify(["--recover"])).toMatchObject({ exitCode: 2, totals: { damaged: 1, recovered: 0 } });
+  expect(await verify(["docs/copy"])).toMatchObject({ exitCode: 2, totals: { checked: 1, damaged: 1 } });
 });
 
 test("a noncurrent, encrypted copy with wrong bytes is listed with its version id", async () => {
-  await put("source", { Body: withStrayFooter(CONTENT, 300 * KIB, Date.now()) });
   await addMasterKey();
-  const { VersionId } = await copy();
+  let versionId: string | undefined;
+  await storeDamaged(async () => {
+    versionId = (await copy()).VersionId;
+  }, 1_000);
   await put("copy");
 
   const { lines } = await verify(["docs/copy"]);
-  expect(lines[0]).toContain(`damaged    docs/copy (version ${VersionId}): another upload overwrote the content`);
+  expect(lines[0]).toContain(`damaged  docs/copy (version ${versionId}): `);
 });
 
-test("with a customer-provided key, an upload is good and a copy is unknown", async () => {
+test("with a customer-provided key, an upload and a copy are good", async () => {
   const customerKey = { SSECustomerAlgorithm: "AES256", SSECustomerKey: randomBytes(32).toString("base64") };
   await put("upload", customerKey);
   await copy(customerKey);
-  expect(await verify()).toMatchObject({ exitCode: 1, findings: [{ name: "copy", state: "unknown" }] });
+  expect(await verify()).toMatchObject({ exitCode: 0, totals: { checked: 3, good: 3 } });
 });
 
 test("objects that only a stopped node has are unknown, not damaged", async () => {
@@ -192,6 +166,6 @@ test("a bucket that does not exist is an error, not a clean result", async () =>
   await expect(verify(["misspelled"])).rejects.toThrow("there is no bucket misspelled");
 });
 
-test.each(["GET", "POST"])("%s /verify/ is only for operators", async (method) => {
-  expect((await fetch(`${node.url}/verify/`, { method })).status).toBe(403);
+test("/verify/ is only for operators", async () => {
+  expect((await fetch(`${node.url}/verify/`)).status).toBe(403);
 });

@@ -17,10 +17,11 @@ test("rounds free space, and keeps unknown free space unknown", () => {
   expect([told(7.9 * GIB), told(0), told(null)]).toEqual([7 * GIB, 0, null]);
 });
 
-test("tells nodes of version 0.6 that a drive without room for metadata is full", () => {
+test("reads that a drive has no room for metadata, also in the form of 0.10", () => {
   const bytes = encodeMetadata(nodeInfoOf("a", { shortage: "metadata" }), undefined);
-  expect(JSON.parse(bytes.toString()).g).toBe("rescue");
   expect(parseMetadata(bytes)?.nodeInfo.shortage).toBe("metadata");
+  const previous = JSON.stringify({ ...JSON.parse(bytes.toString()), g: "rescue", w: 1 });
+  expect(parseMetadata(Buffer.from(previous))?.nodeInfo.shortage).toBe("metadata");
 });
 
 test("contains the secret only if Go nodes must read it", () => {

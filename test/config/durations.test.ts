@@ -1,16 +1,10 @@
 import { loadConfig } from "../../src/config/config.ts";
 
-test("CASK_READ_TIMEOUT=6M means six minutes, with a warning", () => {
-  const { config, warnings } = loadConfig({ CASK_READ_TIMEOUT: "6M" });
-  expect(config.CASK_READ_TIMEOUT).toBe(360_000);
-  expect(warnings).toEqual([expect.stringContaining("CASK_READ_TIMEOUT=6M means 6 minutes")]);
+test.each(["6M", "6 M", "1Y6M", "6M2d"])("the duration %s is refused, because M may mean months", (value) => {
+  expect(() => loadConfig({ CASK_REPAIR_GRACE: value })).toThrow("CASK_REPAIR_GRACE: expected seconds, or a time");
 });
 
-test.each(["6 M", "1Y6M", "6M2d"])("the duration %s gives a warning", (value) => {
-  expect(loadConfig({ CASK_REPAIR_GRACE: value }).warnings).toHaveLength(1);
-});
-
-test.each(["6m", "6MIN", "6MS", "6D", "6"])("the duration %s gives no warning", (value) => {
+test.each(["6m", "6MIN", "6MS", "6D", "6"])("the duration %s is accepted without a warning", (value) => {
   expect(loadConfig({ CASK_REPAIR_GRACE: value }).warnings).toEqual([]);
 });
 

@@ -22,7 +22,7 @@ import { notice } from "../../src/serving/status/health/notice.ts";
 import { overviewOf } from "../../src/serving/status/snapshot.ts";
 import type { Status } from "../../src/serving/status/status.ts";
 import { stub } from "../support/fakes/stub.ts";
-import { surveyOf } from "../support/fakes/surveys.ts";
+import { reportOf, surveyOf } from "../support/fakes/surveys.ts";
 
 /** What people read and can use on a page, without layout. After a change, check the result of `jest -u`. */
 function textOf({ text }: Html): string {
@@ -272,7 +272,7 @@ const STATUS = {
   node: { zone: null, writeable: true, joined: true },
   members: [],
   replication: { wanted: 1 },
-  names: { complete: true, older_nodes: [], learners: [] },
+  names: { complete: true, learners: [] },
   scheduled_backups: [],
   disagreements: [],
   access_keys: [],
@@ -311,7 +311,7 @@ const shownNode = (name: string, overview: object | null) => ({
   uuid: name,
   baseUrl: `http://${name}`,
   isSelf: name === "a",
-  overview: overview && { notices: [], recovering: null, ...overview },
+  overview: overview && { notices: [], report: reportOf(), ...overview },
 });
 const slow = (seconds: number) => notice("warn", "node_slow", `It took ${seconds} s.`, "Check the disk.");
 const frame = (mayInspect: boolean) =>
@@ -330,10 +330,7 @@ const frame = (mayInspect: boolean) =>
 test.each<[string, () => Html]>([
   [
     "a healthy node",
-    () =>
-      healthSection(
-        stub({ status: STATUS, survey: surveyOf(), nodes: [shownNode("a", { recovering: null })], buckets: [] }),
-      ),
+    () => healthSection(stub({ status: STATUS, survey: surveyOf(), nodes: [shownNode("a", {})], buckets: [] })),
   ],
   [
     "the notices and sums of all nodes",
@@ -352,7 +349,7 @@ test.each<[string, () => Html]>([
               freeBytes: 60,
               totalBytes: 100,
               replicas: 1,
-              notices: [slow(1), { level: "bad", text: "Broken." }],
+              notices: [slow(1), notice("bad", "drive_failing", "Broken.")],
             }),
             shownNode("b", { freeBytes: 50, totalBytes: 200, replicas: 2, notices: [slow(2)] }),
             shownNode("c", null),

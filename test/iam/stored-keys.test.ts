@@ -116,7 +116,7 @@ test("a minority acknowledges no change, and the majority keeps serving", async 
 test("the last node keeps serving if each change needs all nodes", async () => {
   const { clock, network, nodes, answers, remove } = await openCluster(3);
   network.apart = "c";
-  await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toThrow("was not added");
+  await expect(nodes.a.keys.add({ ...APP, name: "other" })).rejects.toMatchObject({ code: "TOO_FEW_COPIES" });
   await expect(remove()).rejects.toThrow("may still accept the key");
   await clock.advance(2 * LEASE_MS);
   expect(answers()).toEqual(["absent", "absent", "present"]);
@@ -248,8 +248,16 @@ describe("with slow disks", () => {
     expect(keysOf(b).sealed()).toEqual([]);
   });
 
-  test("a key is taken back if no majority stores it", async () => {
+  test("a key is not added if no majority can decide on it", async () => {
     const { a, b, keysOf, finish } = await openPair();
+    b.disk.isFull = true;
+    await expect(finish(keysOf(a).add(APP))).rejects.toMatchObject({ code: "DONT_KNOW" });
+    expect(keysOf(a).sealed()).toEqual([]);
+  });
+
+  test("a key that one node has decided on is taken back if no majority stores it", async () => {
+    const { a, b, keysOf, finish } = await openPair();
+    jest.spyOn(a.replicator, "canDecide").mockResolvedValue(false);
     b.disk.isFull = true;
     const refusal = await finish(
       keysOf(a)
@@ -348,13 +356,13 @@ test.each([0, 1, 2, 3])("an access key never exists without its restrictions, if
   expect(records.all()).toEqual(count === 0 ? [key] : []);
 });
 
-test("an edit does not undo a concurrent removal while older members prevent consensus", async () => {
+test("an edit does not undo a concurrent removal", async () => {
   const { network, nodes, step, answers } = await openCluster(2);
   const [row] = await nodes.b.keys.current();
   const recordsOfA = new IamRecords(stub({ metastore: network.metastores.a }), new SeededRandom(1));
   await recordsOfA.remove(row as SealedKey, 0);
   await network.clock.advance(100);
-  await nodes.b.keys.update(row as SealedKey, { endsMs: 2 ** 45 });
+  await expect(nodes.b.keys.update(row as SealedKey, { endsMs: 2 ** 45 })).rejects.toThrow("was removed meanwhile");
   await step();
   expect(answers()).toEqual(["absent", "absent", "absent"]);
 });

@@ -181,12 +181,3 @@ test("a bucket whose policy is refused is created, and stays private", async () 
   expect(set.mock.calls).toEqual([["site", { createdMs: 1 }, { yields: true, basedOn }]]);
   expect(log.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining("BlockPublicPolicy"));
 });
-
-test("a policy that waits for older nodes holds up neither its bucket nor later ones", async () => {
-  const { declared, set } = member({ has_data: true, names: ["first", "second"] });
-  set.mockRejectedValueOnce(new CaskError("NOT_BUILT", "upgrade them first"));
-  await declared.step();
-  const calls = set.mock.calls.map(([bucket, changes]) => `${bucket} ${"policy" in changes}`);
-  expect(calls).toEqual(["first true", "first false", "second true"]);
-  expect(declared.isDone).toBe(false);
-});

@@ -123,19 +123,6 @@ test("a rule and a waiting reader leave an idle cluster idle", async () => {
   expect(node.table.versionVector()).toEqual(seen);
 });
 
-test("a node without notifications is reported, and blocks new rules and the change feed", async () => {
-  const { site, node, webhooks, put } = await started();
-  const { exchange } = (site.nodes[0] as NamesNode).replicator;
-  const answer = exchange.answerFetch.bind(exchange);
-  exchange.answerFetch = async (request) =>
-    JSON.parse(JSON.stringify([...(await answer(request))]).replaceAll('"hasEvents":true,', ""));
-  await put("a");
-  expect(webhooks.status().problems).toEqual(["changes through 1 produce no events: upgrade it"]);
-  await expect(site.finish(node.objects.feed.open(BUCKET, "now"))).rejects.toThrow("upgrade them first: 1");
-  const eventRules = node.table.eventRules(BUCKET);
-  await expect(site.finish(node.objects.bucketRequests.set("other", { eventRules }))).rejects.toThrow("upgrade them");
-});
-
 test("an object that max_bytes evicts is reported, and its row is forgotten only then", async () => {
   const { site, world, node, put } = await started({ nodes: 1, quorum: 1, removeEveryMs: 500 });
   site.modeOf = () => "down";

@@ -10,7 +10,6 @@ import { bodyOf, OBJECT, type ObjectNode, openObjectNodes } from "../support/met
 async function openDividedCluster() {
   const nodes = await openObjectNodes({ quorum: 1 });
   const { a, network, finish, partition } = nodes;
-  network.version = "0.8.0";
   await finish(a.put("old"));
   await partition();
   const reunite = async () => {
@@ -63,8 +62,7 @@ test.each([
   { cluster: "with a decider", quorum: 2 },
   { cluster: "without a majority", quorum: 1 },
 ])("a copy onto itself gets the tags that change while its data is stored, $cluster", async ({ quorum }) => {
-  const { a, b, network, finish, partition } = await openObjectNodes({ quorum });
-  network.version = "0.9.0";
+  const { a, b, finish, partition } = await openObjectNodes({ quorum });
   await finish(a.put("old"));
   if (quorum === 1) await partition();
   const source = a.current() as ObjectVersion;

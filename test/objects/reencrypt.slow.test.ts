@@ -1,5 +1,4 @@
 import { exactVersionCondition } from "../../src/metadata/object-version.ts";
-import { Members } from "../../src/metadata/replication/members.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { keyOf } from "../support/sim/names/encryption.ts";
 import { Stage } from "../support/sim/protocol/stage.ts";
@@ -27,17 +26,4 @@ test.each([1, 2, 3])("a file that node %i makes private while it is stored again
     expect([name, rewriter.findUnguarded("docs", name)?.details.acl]).toEqual([name, "private"]);
   }
   expect(racesCount).toBeGreaterThan(0);
-});
-
-test("re-encryption is refused beside a node that would not merge it", async () => {
-  const { header } = Members.prototype;
-  const older = jest.spyOn(Members.prototype, "header").mockImplementation(function (this: Members) {
-    return { ...header.call(this), hasRewrites: undefined };
-  });
-  const stage = await Stage.open({ nodes: 2, quorum: 2 });
-  const check = async () =>
-    (await Promise.all([stage.node(1).objects.reencryption.assertSupported().catch(String), stage.wait(500)]))[0];
-  const refusal = await check();
-  older.mockRestore();
-  expect([refusal, await check()]).toEqual([expect.stringMatching(/upgrade them first: \S+$/), undefined]);
 });

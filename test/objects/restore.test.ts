@@ -70,8 +70,7 @@ test("a failed restore reports its cause, also if its upload can't be aborted", 
 });
 
 test("a copy onto itself stays above its source when both come back under new ids", async () => {
-  const { a, network, finish } = await openObjectNodes();
-  network.version = "0.9.0";
+  const { a, finish } = await openObjectNodes();
   await finish(a.objects.bucketRequests.set(OBJECT.bucket, { createdMs: 1, versioning: "Enabled" }));
   const { signal } = new AbortController();
   const body = { take: () => streamOf(Buffer.from("x")), end: async () => undefined };

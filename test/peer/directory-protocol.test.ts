@@ -5,6 +5,8 @@ import {
   parseChangesRequest,
   parseConditionalChange,
 } from "../../src/peer/replication-protocol.ts";
+import { reportOf } from "../support/fakes/surveys.ts";
+import { HEADER } from "../support/metadata/header.ts";
 
 const VERSION = {
   id: "a".repeat(32),
@@ -18,6 +20,7 @@ const VERSION = {
   number: 1,
 };
 const PROGRESS = { done: 0, of: 1, secondsLeft: null };
+const NOTICE = { level: "bad", text: "t", code: "c", summary: "t", remedy: null };
 const END = { seen: {}, purged: { a: 1 }, isComplete: true, wallMs: 1, lacksNames: false, hasLease: true };
 
 test.each<[string, (given: Record<string, unknown>) => unknown, object, Record<string, unknown[]>]>([
@@ -30,8 +33,8 @@ test.each<[string, (given: Record<string, unknown>) => unknown, object, Record<s
   [
     "a request",
     parseChangesRequest,
-    { member: "m", seen: { a: 0 }, wallMs: 1, lacksNames: true },
-    { seen: [null, [], 1, { a: -1 }, { a: 0.5 }] },
+    { member: "m", seen: { a: 0 }, wallMs: 1, lacksNames: true, header: HEADER },
+    { seen: [null, [], 1, { a: -1 }, { a: 0.5 }], header: [undefined, { ...HEADER, roles: { a: "other" } }] },
   ],
   [
     "a condition",
@@ -53,9 +56,10 @@ test.each<[string, (given: Record<string, unknown>) => unknown, object, Record<s
       totalBytes: null,
       replicas: 1,
       repair: PROGRESS,
-      scrub: PROGRESS,
+      scrub: { ...PROGRESS, lastPassAgeSeconds: null, dueSeconds: 1 },
       traffic: { end: 1, steps: [[1]] },
-      notices: [{ level: "bad", text: "t" }],
+      notices: [NOTICE],
+      report: reportOf(),
     },
     {
       version: ["<b>"],
@@ -63,7 +67,8 @@ test.each<[string, (given: Record<string, unknown>) => unknown, object, Record<s
       repair: Object.keys(PROGRESS).map((name) => ({ ...PROGRESS, [name]: "1" })),
       scrub: [null],
       traffic: [{ steps: [] }, { end: 1 }, { end: 1, steps: [1] }, { end: 1, steps: [["1"]] }],
-      notices: [null, [{ level: "bad" }], [{ level: "x", text: "t" }]],
+      notices: [null, [{ level: "bad" }], [{ ...NOTICE, level: "x" }]],
+      report: [undefined],
     },
   ],
 ])("accepts %s only if each field is valid", (_what, parse, valid, invalid) => {
@@ -71,6 +76,11 @@ test.each<[string, (given: Record<string, unknown>) => unknown, object, Record<s
   for (const [name, values] of Object.entries(invalid)) {
     for (const value of values) expect(() => parse({ ...valid, [name]: value })).toThrow(/malformed|invalid overview/);
   }
+});
+
+test("accepts the header of a node of 0.10 that calls a member older", () => {
+  const header = { ...HEADER, roles: { down: "older" } };
+  expect(parseChangesRequest({ member: "m", seen: {}, wallMs: 1, header }).header.roles).toEqual({ down: "older" });
 });
 
 test("a node has the changes of another if it has seen as much of each series", () => {
@@ -81,7 +91,7 @@ test("a node has the changes of another if it has seen as much of each series", 
 
 test("a node may have seen 100,000 series", () => {
   const parse = (count: number) => () =>
-    parseChangesRequest({ member: "m", seen: { ...Array(count).fill(1) }, wallMs: 1 });
+    parseChangesRequest({ member: "m", seen: { ...Array(count).fill(1) }, wallMs: 1, header: HEADER });
   expect(parse(100_000)).not.toThrow();
   expect(parse(100_001)).toThrow("malformed: seen");
 });

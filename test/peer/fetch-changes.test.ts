@@ -2,10 +2,11 @@ import type { ServerResponse } from "node:http";
 import { PEER_STALL_TIMEOUT_MS } from "../../src/core/limits.ts";
 import type { ChangesPart } from "../../src/peer/replication-protocol.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { HEADER } from "../support/metadata/header.ts";
 import { answer, error, OtherNode, UUID, until } from "../support/processes/other-node.ts";
 
 const other = new OtherNode();
-const request = { member: "this-node", seen: {}, wallMs: 0, lacksNames: false };
+const request = { member: "this-node", seen: {}, wallMs: 0, lacksNames: false, header: HEADER };
 const PART = `${JSON.stringify({ versions: [] })}\n`;
 
 /** Begins a response without an end. */

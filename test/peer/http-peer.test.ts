@@ -10,7 +10,7 @@ import {
 } from "../../src/peer/batch-protocol.ts";
 import { BATCHES_CONCURRENCY } from "../../src/peer/batches.ts";
 import type { HttpPeer } from "../../src/peer/http-peer.ts";
-import { type BlobSource, sourceOfBytes } from "../../src/peer/peer.ts";
+import type { BlobSource } from "../../src/peer/peer.ts";
 import { PEER_REQUESTS_MAX_COUNT } from "../../src/peer/peer-connection.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import {
@@ -27,7 +27,6 @@ import {
 } from "../support/processes/other-node.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
-const BATCH_OFFER_RETRY_MS = 60_000;
 const GETS_ALONE_COUNT = 4;
 const GETS_WAITING_MAX_COUNT = 1_024;
 const PUTS_ALONE_COUNT = 4;
@@ -229,21 +228,6 @@ describe("small blobs in memory", () => {
     expect(requests.some(isBatch)).toBe(batches);
   });
 
-  test.each([404, 405])(
-    "are sent separately to a version without batches, which responds with %i, and in batches again later",
-    async (status) => {
-      const clock = new ManualClock();
-      other.handler = answering((_items, res) => answer(res, status));
-      const old = peer(clock);
-      for (let i = 0; i < 2; i++)
-        expect((await putAll(old)).map(({ status: end }) => end)).toEqual(blobs.map(() => "fulfilled"));
-      expect(requests.filter(isBatch)).toHaveLength(1);
-      await clock.advance(BATCH_OFFER_RETRY_MS);
-      await putAll(old);
-      expect(requests.filter(isBatch)).toHaveLength(2);
-    },
-  );
-
   test("do not wait longer in the queue of an unresponsive node than for a response", async () => {
     const clock = new ManualClock();
     other.handler = () => undefined;
@@ -321,38 +305,6 @@ describe("concurrent fetches from one node", () => {
     const { leave } = await crowd(at);
     expect(at.getTogether(KEY)).toBeNull();
     await leave();
-  });
-
-  test.each([404, 405])("are separate for a while with a version that responds with %i", async (status) => {
-    const clock = new ManualClock();
-    other.handler = answering((_asked, res) => answer(res, status));
-    const at = peer(clock);
-    await crowd(at);
-    expect(await at.getTogether(KEY)).toBeNull();
-    expect(at.getTogether(KEY)).toBeNull();
-    expect(requests.filter(isFetch)).toHaveLength(1);
-    await clock.advance(BATCH_OFFER_RETRY_MS);
-    await crowd(at);
-    expect(at.getTogether(KEY)).not.toBeNull();
-  });
-
-  test("are separate with a version that accepts batched uploads only", async () => {
-    const onFetch = answering((_asked, res) => answer(res, 405));
-    const isBatch = (req: IncomingMessage) => req.url === "/local/batch/";
-    other.handler = async (req, res) => {
-      if (req.method === "GET" || isFetch(req)) return onFetch(req, res);
-      const body = await collect(req);
-      await new Promise((later) => setTimeout(later, 30));
-      if (!isBatch(req)) return answer(res, 201, {}, "{}");
-      const stored = decodeBatch(body as Buffer).map(() => ({ store: "s", outcome: "stored" }));
-      answer(res, 200, {}, JSON.stringify({ copies: stored }));
-    };
-    const at = peer();
-    const { leave } = await crowd(at);
-    expect(await at.getTogether(KEY)).toBeNull();
-    await leave();
-    await Promise.all(copies.map((bytes, i) => at.put(keys[i] as Key, sourceOfBytes(bytes))));
-    expect(requests.filter(isBatch)).toHaveLength(1);
   });
 
   test.each<[string, (res: ServerResponse) => void]>([

@@ -5,6 +5,7 @@ import type { VouchRequest } from "../../src/peer/peer.ts";
 import { sourceOfBytes } from "../../src/peer/peer.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { isPending } from "../support/fakes/stub.ts";
+import { HEADER } from "../support/metadata/header.ts";
 import { answer, error, KEY, OtherNode, source, until } from "../support/processes/other-node.ts";
 import { collect } from "../support/storage/store-blob.ts";
 
@@ -43,9 +44,9 @@ test.each<[string, (peer: HttpPeer) => Promise<unknown>, string, object, object,
   ],
   [
     "announceChanges",
-    (peer) => peer.announceChanges({ from: "a" }),
+    (peer) => peer.announceChanges({ from: "a", header: HEADER }),
     "announce",
-    { from: "a" },
+    { from: "a", header: HEADER },
     { seen: { s: 1 } },
     { seen: { s: 1 } },
   ],
@@ -84,7 +85,7 @@ test.each<[string, (peer: HttpPeer, signal: AbortSignal) => Promise<unknown>]>([
   ["put from memory", (peer, signal) => peer.put(KEY, sourceOfBytes(Buffer.of(1)), signal)],
   ["get", (peer, signal) => peer.get(KEY, undefined, signal)],
   ["overview", (peer, signal) => peer.overview(signal)],
-  ["announceChanges", (peer, signal) => peer.announceChanges({ from: "a" }, signal)],
+  ["announceChanges", (peer, signal) => peer.announceChanges({ from: "a", header: HEADER }, signal)],
 ])("%s rejects with the reason of its signal", async (_name, call) => {
   other.handler = (_req, res) => answer(res, 200, {}, "{}");
   await expect(call(other.peer(), AbortSignal.abort(new Error("enough")))).rejects.toThrow("enough");

@@ -77,7 +77,7 @@ export async function clusterState(
     encrypted_target: encrypted?.target,
     has_seen_key: encrypted?.hasSeenKey,
     has_web_identities: Boolean(webIdentities),
-    first_restored_state: objects.backups.firstRestoredState(),
+    first_restored_state: null,
     time_ms: objects.backups.wallMs(),
     volumes: [...new Set(volumes)].filter((volume) => volume !== ""),
   };
@@ -189,9 +189,7 @@ export async function restoreLine(
   }
 }
 
-/**
- * `POST /backup-state/`. What is known of the target is in the query, because nodes before 0.6 refuse unknown fields.
- */
+/** `POST /backup-state/`. What is known of the target is in the query. */
 export async function noteState({ objects }: OperatorContext, body: unknown, query: Record<string, unknown>) {
   const { id, state, problems = 0, every_seconds: everySeconds, shrunk } = stateIn(body);
   const { target } = query;

@@ -266,7 +266,6 @@ const backupPaths = {
       "Read all versions and blobs, and list the damaged ones, for `cask verify`",
       linesResponse,
     ),
-    post: operation("verifyAndRecover", "Verify all versions, and recover blobs from quarantine", linesResponse),
   },
   [openApiPath("encryption")]: {
     parameters: [place],

@@ -41,9 +41,6 @@ export async function restoreAccess(context: OperatorContext, request: AccessReq
       };
       return objects.setAttributes(find, { acl: undefined });
     }
-    case "noteFirstState":
-      await objects.noteBackup((backups) => backups.noteFirstRestoredState(request.state));
-      return;
   }
 }
 

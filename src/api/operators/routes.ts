@@ -45,7 +45,6 @@ export function adminRoutes(context: OperatorContext): Router {
   router.post(expressPath("files-found"), async (req, res) => found(context, req, res, await fields(context, req)));
   router.get(expressPath("files-lost"), (req, res) => answerLost(context, req, res));
   router.get(expressPath("verify"), (req, res) => answerVerify(context, req, res));
-  router.post(expressPath("verify"), (req, res) => answerVerify(context, req, res));
   router.post(expressPath("encryption"), (req, res) => answerEncryption(context, req, res));
   router.post(expressPath("workers"), (req, res) => switchWorker(context, req, res));
   router.get(expressPath("placement"), async (req, res) => {

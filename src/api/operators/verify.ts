@@ -18,7 +18,7 @@ const PROGRESS_EVERY_MS = 1_000;
 
 /**
  * `GET /verify/?place=BUCKET/PREFIX` reads all versions, and without a place all standalone blobs too, until the client
- * disconnects. POST also recovers some versions.
+ * disconnects.
  */
 export async function answerVerify(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
@@ -27,7 +27,6 @@ export async function answerVerify(context: OperatorContext, req: Request, res: 
   if (bucketAndPrefix !== "") await assertBucketExists(context, bucket);
   const buckets = bucketAndPrefix === "" ? await durableBuckets(context) : [bucket];
   const pass = new VerifyPass(context, {
-    recovers: req.method === "POST",
     coversBlobs: bucketAndPrefix === "",
     signal: closeSignal(res),
   });
@@ -47,7 +46,6 @@ async function durableBuckets({ objects, cacheBuckets }: OperatorContext): Promi
 }
 
 interface VerifyOptions {
-  readonly recovers: boolean;
   readonly coversBlobs: boolean;
   readonly signal: AbortSignal;
 }
@@ -56,7 +54,7 @@ interface VerifyOptions {
 class VerifyPass {
   private readonly context: OperatorContext;
   private readonly options: VerifyOptions;
-  private readonly progress: VerifyProgress = { checked: 0, good: 0, damaged: 0, unknown: 0, recovered: 0 };
+  private readonly progress: VerifyProgress = { checked: 0, good: 0, damaged: 0, unknown: 0 };
   /** The findings that are not sent yet, which are at most one page. */
   private readonly findings: VerifyLine[] = [];
 
@@ -128,24 +126,12 @@ class VerifyPass {
   }
 
   private async verifyVersion(version: ListedVersion & ObjectVersion): Promise<void> {
-    const { verifier, recovery } = this.context;
-    const { recovers, signal } = this.options;
-    let verdict = await verifier.verify(version.id, signal);
-    let recovered = false;
-    if (recovers && verdict?.state === "damaged") {
-      try {
-        recovered = await recovery.recover(version.id, signal);
-      } catch (error) {
-        verdict = { state: "damaged", reason: `${verdict.reason}; its recovery failed: ${messageOf(error)}` };
-      }
-    }
-    if (recovered) verdict = await verifier.verify(version.id, signal);
+    const verdict = await this.context.verifier.verify(version.id, this.options.signal);
     if (!verdict) return;
 
     this.progress.checked++;
     this.progress[verdict.state]++;
-    if (recovered) this.progress.recovered++;
-    if (verdict.state === "good" && !recovered) return;
+    if (verdict.state === "good") return;
     this.findings.push({
       bucket: version.bucket,
       name: version.name,
@@ -153,7 +139,6 @@ class VerifyPass {
       is_latest: version.isLatest,
       size: version.sizeBytes,
       ...verdict,
-      recovered,
     });
   }
 }

@@ -19,7 +19,7 @@ export async function findRollback(
 ): Promise<Header["rolledBackFrom"]> {
   const { position, timeMs } = await lastStateOf(target, snapshot);
   if (!position) return undefined;
-  if ((await hasPosition(cask, position)) !== false) return undefined;
+  if (await hasPosition(cask, position)) return undefined;
   const lastList = listsAfter(snapshot, await listBlobLists(target)).at(-1);
   const untilMs = lastList ? Math.max(timeMs, changeMs(lastList)) : timeMs;
   return { snapshot: snapshot.name, time: new Date(untilMs).toISOString() };

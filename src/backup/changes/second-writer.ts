@@ -31,7 +31,7 @@ export class SecondWriterFound extends CaskError {
 export async function isForeign(cask: Cask, position: Vector | undefined): Promise<boolean> {
   if (!position) return false;
   const beginnings = Object.fromEntries(Object.keys(position).map((series) => [series, 1]));
-  return (await hasPosition(cask, beginnings)) === false;
+  return !(await hasPosition(cask, beginnings));
 }
 
 /** Whether the newest state in the target is from a second writer. `own`: the cluster's snapshots, the oldest first. */
@@ -59,7 +59,7 @@ async function hasMissedState(cask: Cask, target: Target, own: readonly CatalogE
   const missed = own.find(({ name }) => name === report?.rolledBackFrom?.snapshot);
   if (!report || !missed || !(await isForeign(cask, report.position))) return false;
   const { position } = await lastStateOf(target, missed);
-  return position !== undefined && (await hasPosition(cask, position)) === true;
+  return position !== undefined && (await hasPosition(cask, position));
 }
 
 /**
@@ -69,7 +69,7 @@ async function hasMissedState(cask: Cask, target: Target, own: readonly CatalogE
 export async function mustGiveWay(cask: Cask, own: readonly CatalogEntry[]): Promise<boolean> {
   // `isForeign` would not do: a clone knows the starts of production's nodes, unless these have restarted since.
   for (const position of [lastSecondWriterReport(own)?.position, own.at(-1)?.position]) {
-    if (!position || (await hasPosition(cask, position)) !== false) return false;
+    if (!position || (await hasPosition(cask, position))) return false;
   }
   return true;
 }

@@ -244,6 +244,6 @@ async function probeSince(cask: Cask, since: Vector): Promise<Probe> {
     if (line.kind === "position") first = line;
     if (first && line.kind === "changedKey") return { ...first, hasChangedKeys: true };
   }
-  if (!first) throw new CaskError("NOT_BUILT", "this node can't list changes: upgrade it");
+  if (!first) throw new CaskError("DONT_KNOW", "the listing of changes has no position");
   return { ...first, hasChangedKeys: false };
 }

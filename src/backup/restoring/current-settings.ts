@@ -76,11 +76,6 @@ export class CurrentSettings {
     return [...this.buckets.values()].some(({ hasVersions }) => hasVersions);
   }
 
-  /** Whether the cluster has no bucket, stored access key or policy. It is reliable only before the restore begins. */
-  get isEmpty(): boolean {
-    return this.buckets.size + this.keys.size + this.policies.size === 0;
-  }
-
   get(bucket: string): BucketSettings {
     return this.of(bucket).settings;
   }

@@ -28,8 +28,7 @@ export interface Answer {
   /** Whether the answer counts toward a quorum: the peer has complete metadata and is not a learner. */
   readonly isComplete: boolean;
   readonly hasLease: boolean;
-  /** Undefined if the peer predates version 0.3. */
-  readonly header: Header | undefined;
+  readonly header: Header;
   /** See `Members.knowsSameAs`. */
   readonly knowsSame: boolean;
 }

@@ -30,15 +30,14 @@ export interface Progress {
   readonly isFailing: boolean;
   /** False once the target has held a snapshot of this cluster. */
   readonly isNewTarget: boolean;
-  /** Whether the last successful round had a password, which must fit the target. Runners up to 0.8 don't record it. */
+  /** Whether the last successful round had a password, which must fit the target. Stored records may lack it. */
   readonly isEncrypted?: boolean | undefined;
   /** Whether this runner's last round has succeeded with a password. Read it with `hasSeenKey`. */
   readonly hasSeenKey?: boolean | undefined;
   readonly savedUntilMs: number | null;
   readonly blobsSavedUntilMs: number | null;
-  /** This is no time, because a runner before 0.7 passes on unknown fields unchanged, and a time would grow old. */
   readonly isSnapshotOverdue?: boolean;
-  /** See `RoundResult`. It counts only with an `error`, because a runner before 0.7 never resets it. */
+  /** See `RoundResult`. It counts only with an `error`. */
   readonly hasLoss?: boolean | undefined;
   readonly pruning?: PruningState | undefined;
   readonly unsent?: Unsent | undefined;
@@ -49,7 +48,7 @@ export function keyOf(target: string): string {
   return hash("sha1", target);
 }
 
-/** Each round reads the key file. A runner up to 0.8 passes the field on unchanged, even if its rounds fail. */
+/** Each round reads the key file, so only a round that has succeeded is evidence. */
 export function hasSeenKey(progress: Progress): boolean {
   return progress.hasSeenKey === true && !progress.isFailing;
 }

@@ -5,7 +5,6 @@ import { BackupSchedules, OVERDUE_FACTOR } from "../backup-schedules.ts";
 
 const LAST = collection("backups/last", { report: json<BackupReport>(v.object({ problems: v.number() })) });
 const HOLDS = collection("backups/running/", { sinceMs: json<number>(v.number()) });
-const FIRST_RESTORE = collection("backups/first-restore", { state: v.string() });
 
 /** A backup that has not reported for this time was killed. */
 export const HOLD_MS = 15 * 60_000;
@@ -22,7 +21,7 @@ export interface BackupReport {
   readonly hasSecondWriter?: true | undefined;
   /** The time between two backups. Null: no further one is expected. Default: as reported before. */
   readonly everySeconds?: number | null | undefined;
-  /** Whether the target has a password. A CLI up to 0.8 does not report that. */
+  /** Whether the target has a password. Stored reports may lack it. */
   readonly isEncrypted?: boolean | undefined;
   /** When the backup ended, if that is not when its record was written. */
   readonly endedMs?: number;
@@ -92,16 +91,6 @@ export class Backups {
       endedMs: Date.parse(last.ended),
     };
     await this.metastore.records.put(LAST, "", { report });
-  }
-
-  /** See `ClusterState.first_restored_state`. */
-  firstRestoredState(): string | null {
-    const record = this.metastore.records.get(FIRST_RESTORE);
-    return record.state === "present" ? record.value.state : null;
-  }
-
-  noteFirstRestoredState(state: string): Promise<void> {
-    return this.metastore.records.put(FIRST_RESTORE, "", { state });
   }
 
   /** Suspends garbage collection of objects deleted after the first call. Must be repeated within HOLD_MS. */

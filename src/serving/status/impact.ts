@@ -36,17 +36,14 @@ export interface NodeState {
   readonly isDrained: boolean;
   /** The owners have all blobs that this node had when the cluster last changed. */
   readonly isCaughtUp: boolean;
-  /**
-   * Some of its blobs from before the `Cutoff` may lack replicas. Only running nodes since 0.7 tell this and the next
-   * two.
-   */
+  /** Some of its blobs from before the `Cutoff` may lack replicas. Only running nodes tell this and the next two. */
   readonly isBehindCutoff?: boolean;
   /** Some of its blobs may lack replicas, even if only the latest ones. */
   readonly mayHaveGaps?: boolean;
   /** Some of its blobs may have no replica outside its failure domain yet. */
   readonly mayHoldOnlyReplicas?: boolean;
-  /** Set if the `Cutoff` needs an audit of its storage, and it has made none yet. `unsupported`: its version can't. */
-  readonly audit?: "due" | "pending" | "unsupported" | undefined;
+  /** Set if the `Cutoff` needs an audit of its storage, and it has made none yet. */
+  readonly audit?: "due" | "pending" | undefined;
   /** Some owners have no room for this node's blobs, which may thus lack replicas although it has caught up. */
   readonly waitsForSpace?: boolean | undefined;
   /** See `NodeInfo.spread`. Undefined if it is unknown. */

@@ -197,10 +197,6 @@ export class DiskBackend implements Backend {
     return this.track(() => this.disk.quarantined.tails(key, maxBytes));
   }
 
-  readQuarantined(key: Key, maxBytes: number): AsyncIterable<Uint8Array> {
-    return this.disk.quarantined.read(key, maxBytes);
-  }
-
   deleteQuarantined(isChosen: (key: Key) => boolean): Promise<void> {
     return this.track(() => this.disk.quarantined.delete(isChosen));
   }

@@ -54,17 +54,17 @@ export class Quarantine {
 
   async tails(key: Key, maxBytes: number): Promise<Uint8Array[]> {
     const tails: Uint8Array[] = [];
-    for await (const tail of this.read(key, maxBytes, "end")) tails.push(tail);
+    for await (const tail of this.read(key, maxBytes)) tails.push(tail);
     return tails;
   }
 
-  /** Yields the beginning or the end of each replica of this blob that the operator has not removed. */
-  async *read(key: Key, maxBytes: number, part: "beginning" | "end" = "beginning"): AsyncGenerator<Uint8Array> {
+  /** Yields the end of each replica of this blob that the operator has not removed. */
+  private async *read(key: Key, maxBytes: number): AsyncGenerator<Uint8Array> {
     for (const name of this.names.get(key) ?? []) {
       const path = join(this.layout.quarantine, name);
       try {
         yield await withFile(this.files, path, constants.O_RDONLY, async (handle) => {
-          const position = part === "end" ? Math.max(0, (await handle.stat()).size - maxBytes) : 0;
+          const position = Math.max(0, (await handle.stat()).size - maxBytes);
           const { buffer, bytesRead } = await handle.read(Buffer.alloc(maxBytes), 0, maxBytes, position);
           return buffer.subarray(0, bytesRead);
         });

@@ -3,10 +3,12 @@ import { connect } from "node:net";
 import { Heartbeat } from "../../../src/cluster/heartbeat.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { CaskError } from "../../../src/core/errors.ts";
+import { VERSION } from "../../../src/core/version.ts";
 import { Exchange } from "../../../src/metadata/replication/exchange.ts";
 import { IncomingChanges } from "../../../src/metadata/replication/incoming-changes.ts";
 import { startNode } from "../../../src/node/start-node.ts";
 import { stub } from "../../support/fakes/stub.ts";
+import { HEADER } from "../../support/metadata/header.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
 
@@ -25,9 +27,14 @@ it("disconnects a node that stops reading the list of changed files", async () =
     const names = Array.from({ length: 50 }, (_, k) => `${node.url}/files/docs/${i + k}`);
     await Promise.all(names.map(async (url) => (await fetch(url, { method: "PUT", body: "x", headers })).text()));
   }
-  const body = JSON.stringify({ member: "0f0e0d0c-0000-4000-8000-000000000000", seen: {}, wallMs: Date.now() });
+  const body = JSON.stringify({
+    member: "0f0e0d0c-0000-4000-8000-000000000000",
+    seen: {},
+    wallMs: Date.now(),
+    header: HEADER,
+  });
   const socket = connect(Number(new URL(node.url).port), "127.0.0.1").pause();
-  const head = `host: node\r\nx-cask-cluster-secret: ${SECRET}\r\ncontent-type: application/json`;
+  const head = `host: node\r\nx-cask-cluster-secret: ${SECRET}\r\nx-cask-version: ${VERSION}\r\ncontent-type: application/json`;
   const setIdleTimeout = jest.spyOn(ServerResponse.prototype, "setTimeout");
   const destroy = jest.spyOn(ServerResponse.prototype, "destroy");
   socket.write(`POST /local/changes/ HTTP/1.1\r\n${head}\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
@@ -62,8 +69,8 @@ it.each([
     }
     jest.spyOn(Exchange.prototype, "answerFetch").mockResolvedValue(stub(parts()));
     const sleep = jest.spyOn(SystemClock.prototype, "sleep");
-    const body = JSON.stringify({ member: "other", seen: {}, wallMs: 0, lacksNames });
-    const headers = { "x-cask-cluster-secret": SECRET };
+    const body = JSON.stringify({ member: "other", seen: {}, wallMs: 0, lacksNames, header: HEADER });
+    const headers = { "x-cask-cluster-secret": SECRET, "x-cask-version": VERSION };
     const text = await (await fetch(`${node.url}/local/changes/`, { method: "POST", headers, body })).text();
     const slept = sleep.mock.calls.filter(([ms, signal]) => ms <= 100 && !signal).map(([ms]) => ms);
     now.mockRestore();

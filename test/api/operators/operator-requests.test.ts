@@ -9,6 +9,7 @@ import { Join } from "../../../src/cluster/join.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
+import { VERSION } from "../../../src/core/version.ts";
 import type { FastPathSource } from "../../../src/http/transfer/fast-path.ts";
 import { StoredKeys } from "../../../src/iam/stored-keys.ts";
 import { Exchange } from "../../../src/metadata/replication/exchange.ts";
@@ -24,6 +25,7 @@ import { notReadyBecause } from "../../../src/serving/status/readiness.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { viewOf } from "../../support/fakes/views.ts";
+import { HEADER } from "../../support/metadata/header.ts";
 import { pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
 const SECRET = "a secret for tests";
@@ -254,14 +256,18 @@ test.each<[string, string, object, object | null, boolean]>([
   ["POST /backup/", "set", BucketRequests.prototype, { bucket: "docs", settings: DEFAULTS }, false],
   ["POST /backup/", "restore", StoredKeys.prototype, { accessKey: SEALED }, false],
   ["POST /backup-state/", "noteSaved", Backups.prototype, { id: "a", state: "saved" }, false],
-  ["POST /local/announce/", "answerAnnouncement", Exchange.prototype, { from: "b" }, false],
+  ["POST /local/announce/", "answerAnnouncement", Exchange.prototype, { from: "b", header: HEADER }, false],
 ])(
   "%s fails if %s does, and a client that leaves cancels long work",
   async (request, method, part, body, isCanceled) => {
     const step = jest
       .spyOn(stub<Record<string, (...args: unknown[]) => Promise<void>>>(part), method)
       .mockRejectedValue(new CaskError("NO_SPACE", "full"));
-    expect((await send(request, body, { "x-cask-cluster-secret": SECRET })).status).toBe(507);
+    const headers = {
+      "x-cask-cluster-secret": SECRET,
+      ...(request.includes("/local/") && { "x-cask-version": VERSION }),
+    };
+    expect((await send(request, body, headers)).status).toBe(507);
     expect(step.mock.lastCall?.at(-1) instanceof AbortSignal).toBe(isCanceled);
   },
 );

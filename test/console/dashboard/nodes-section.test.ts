@@ -2,7 +2,7 @@ import { bar, nodesSection, workSection } from "../../../src/console/dashboard/n
 import type { NodeOverview } from "../../../src/peer/overview-protocol.ts";
 import type { ClusterSnapshot, ShownNode } from "../../../src/serving/status/snapshot.ts";
 import type { MemberStatus } from "../../../src/serving/status/status.ts";
-import { surveyOf } from "../../support/fakes/surveys.ts";
+import { reportOf, surveyOf } from "../../support/fakes/surveys.ts";
 
 const GIB = 2 ** 30;
 /** Only the last minute is shown: four requests that took up to a millisecond. */
@@ -13,9 +13,10 @@ const OVERVIEW: NodeOverview = {
   totalBytes: 4 * GIB,
   replicas: 1_200,
   repair: { done: 5, of: 5, secondsLeft: null },
-  scrub: { done: 0, of: 9, secondsLeft: null },
+  scrub: { done: 0, of: 9, secondsLeft: null, lastPassAgeSeconds: null, dueSeconds: null },
   traffic: TRAFFIC,
   notices: [],
+  report: reportOf(),
 };
 
 /** This node and another one, without tags; a bar is shown as its width. */
@@ -87,7 +88,7 @@ test.each<[Partial<NodeOverview>, string]>([
     "b nothing to do last complete pass began: 3 h ago; next: due for 10 min",
   ],
   [
-    { scrub: { ...RESTING, done: 9 } },
+    { scrub: { ...RESTING, done: 9, dueSeconds: null } },
     "b nothing to do last complete pass began: 3 h ago; now at 9 of 9 [bar full 100]",
   ],
 ])("shows the work of a node: %j", (overview, text) => {
@@ -121,5 +122,5 @@ test.each([
   [{ done: 1, of: 0 }, 0],
   [{ done: 1, of: 1 }, 100],
 ])("shows a scrub at %j with %i %%", (scrub, width) => {
-  expect(shown(workSection, { scrub: { ...scrub, secondsLeft: null } })).toContain(` ${width}]`);
+  expect(shown(workSection, { scrub: { ...OVERVIEW.scrub, ...scrub } })).toContain(` ${width}]`);
 });

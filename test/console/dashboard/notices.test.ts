@@ -2,15 +2,14 @@ import { healthSection } from "../../../src/console/dashboard/health-section.ts"
 import { operations } from "../../../src/console/dashboard/operations.ts";
 import { repairSection } from "../../../src/console/dashboard/repair-section.ts";
 import { Traffic } from "../../../src/core/traffic.ts";
-import type { NodeHealth, NodeOverview } from "../../../src/peer/overview-protocol.ts";
+import type { NodeHealth } from "../../../src/peer/overview-protocol.ts";
 import { clusterNotices } from "../../../src/serving/status/health/cluster-notices.ts";
 import { ownNotices } from "../../../src/serving/status/health/node-notices.ts";
 import { overviewOf, type ShownNode } from "../../../src/serving/status/snapshot.ts";
 import type { MemberStatus, Status } from "../../../src/serving/status/status.ts";
 import { statusOfAll } from "../../../src/serving/status/status-of-all.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
-import { stub } from "../../support/fakes/stub.ts";
-import { surveyOf } from "../../support/fakes/surveys.ts";
+import { reportOf, surveyOf } from "../../support/fakes/surveys.ts";
 
 const NAMES: Status["names"] = {
   complete: true,
@@ -23,7 +22,6 @@ const NAMES: Status["names"] = {
   cut_off: false,
   stale_reads: 0,
   serves_stale: false,
-  older_nodes: [],
 };
 
 type Repair = Status["repair"];
@@ -31,7 +29,7 @@ type Repair = Status["repair"];
 const TRAFFIC = new Traffic(new ManualClock());
 
 function shownNode(name: string, status: Status, isSelf = false): ShownNode {
-  const overview = overviewOf(status, TRAFFIC);
+  const overview = { ...overviewOf(status, TRAFFIC), report: reportOf() };
   return { uuid: name, name, baseUrl: `http://${name}`, zone: null, isSelf, overview };
 }
 
@@ -88,7 +86,7 @@ function member(said: Partial<MemberStatus> = {}): MemberStatus {
     base_url: "http://b",
     state: "alive",
     writeable: true,
-    version: "0.1.0",
+    version: "0.10.0",
     replication: 2,
     max_replication: 3,
     zone: null,
@@ -148,7 +146,7 @@ function statusOf({
     node: {
       uuid: "self",
       base_url: "http://self",
-      version: "0.1.0",
+      version: "0.10.0",
       backend: "disk",
       store: "s",
       started: "2026-01-01T00:00:00.000Z",
@@ -305,7 +303,6 @@ describe("notices", () => {
     ["a wrong clock", { names: { ...NAMES, clock_wrong: true } }, "warn", /^The clock of this node differs/],
     ["too few nodes", { names: { ...NAMES, cut_off: true } }, "warn", /can't confirm that its metadata is current/],
     ["stale answers", { names: { ...NAMES, serves_stale: true } }, "warn", /objects that may be out of date/],
-    ["an older node", { names: { ...NAMES, older_nodes: ["http://b"] } }, "warn", /not consistent until.*http:\/\/b/],
     ["missing names", { names: { ...NAMES, complete: false } }, "warn", /is fetching object metadata/],
     ["rebuilding", { node: { incomplete: true } }, "warn", /until it is rebuilt/],
     ["lost blobs without any replica", { node: { incomplete: true }, members: [] }, "bad", /Restore the data/],
@@ -375,12 +372,11 @@ describe("notices", () => {
 });
 
 describe("the reports of other nodes", () => {
-  const snapshotWith = (overview: Partial<NodeOverview>) => {
+  const reporting = (health: Partial<NodeHealth>) => {
     const status = statusOf();
-    const other = { ...shownNode("b", status), overview: { ...overviewOf(status, TRAFFIC), ...overview } };
+    const other = { ...shownNode("b", status), overview: { ...overviewOf(status, TRAFFIC), report: reportOf(health) } };
     return { status, nodes: [shownNode("self", status, true), other], survey: surveyOf(), buckets: [] };
   };
-  const reporting = (health: Partial<NodeHealth>) => snapshotWith(stub({ report: { state: {}, health } }));
 
   test("name a slow node, which is no problem and no reason to wait", () => {
     const snapshot = reporting({ slowPeers: ["http://self"] });
@@ -400,14 +396,6 @@ describe("the reports of other nodes", () => {
     expect(healthSection(reporting({})).text).toContain("Each blob has 2 replicas");
     const { text } = healthSection(reporting({ unfinished: { code: "comparing", reason: "compares" } }));
     expect(text).not.toMatch(/Each blob has|Healthy/);
-  });
-
-  test("count even if they come from an older version", () => {
-    const notices = ["One.", "Another."].map((text) => ({ level: "bad" as const, text }));
-    expect(statusOfAll(snapshotWith({ notices, recovering: "is being rebuilt" }))).toMatchObject({
-      notices: notices.map((notice) => ({ ...notice, code: "unclassified" })),
-      recovering: ["b is being rebuilt"],
-    });
   });
 });
 

@@ -8,7 +8,7 @@ import { type ShownNode, takeSnapshot } from "../../../src/serving/status/snapsh
 import { nameOf, type Status } from "../../../src/serving/status/status.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending, spyLog, stub } from "../../support/fakes/stub.ts";
-import { surveyOf } from "../../support/fakes/surveys.ts";
+import { reportOf, surveyOf } from "../../support/fakes/surveys.ts";
 import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
 
 let status: Status;
@@ -100,7 +100,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
     nodeInfo: nodeInfoOf(state, { zone: "rack" }),
   }));
   const overviewAt = async (uuid: string) =>
-    uuid === "suspect" ? clock.sleep(5_000) : { version: "0.1.0+abc", notices: [] };
+    uuid === "suspect" ? clock.sleep(5_000) : { version: "0.10.0+abc", notices: [], report: reportOf() };
   const nodes = ["own", "suspect", "alive", "dead", "left"].map((uuid) => ({
     uuid,
     live: uuid !== "dead" && uuid !== "left",
@@ -168,8 +168,8 @@ test("the dashboard asks the live members, and waits a second for them", async (
     ["suspect", false, false],
   ]);
   expect(snapshot.status.members.slice(0, 2)).toMatchObject([
-    { version: "0.2.0", unreachable_because: "refused", state_since_seconds: 2.5, zone: "rack" },
-    { version: "0.1.0+abc", unreachable_because: null },
+    { version: "0.10.0", unreachable_because: "refused", state_since_seconds: 2.5, zone: "rack" },
+    { version: "0.10.0+abc", unreachable_because: null },
   ]);
   expect(log.debug).toHaveBeenCalledTimes(1);
 });

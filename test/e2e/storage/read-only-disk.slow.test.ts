@@ -1,6 +1,8 @@
 import { execFileSync } from "node:child_process";
 import { chmod } from "node:fs/promises";
 import { join } from "node:path";
+import { VERSION } from "../../../src/core/version.ts";
+import { HEADER } from "../../support/metadata/header.ts";
 import { ProcessCluster, post, SECRET, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { makeImage, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
@@ -37,10 +39,10 @@ afterAll(() => folders.removeAll());
         try {
           expect((await post(node, Buffer.from("while writes hang"))).status).toBe(503);
           // as other nodes ask for names
-          const asked = { member: "other", seen: {}, wallMs: Date.now() };
+          const asked = { member: "other", seen: {}, wallMs: Date.now(), header: HEADER };
           const changes = await fetch(`${node.url}/local/changes/`, {
             method: "POST",
-            headers: { "x-cask-cluster-secret": SECRET },
+            headers: { "x-cask-cluster-secret": SECRET, "x-cask-version": VERSION },
             body: JSON.stringify(asked),
             signal: AbortSignal.timeout(10_000),
           });

@@ -5,7 +5,6 @@ import { idAt } from "../../../src/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
 import { amend, amended } from "../../../src/metadata/store/versions/amendments.ts";
 import { pendingRowOf } from "../../../src/metadata/store/versions/rewrites.ts";
-import { sealed, unsealed } from "../../../src/peer/encryption-protocol.ts";
 import type { VersionChange } from "../../../src/peer/replication-protocol.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
@@ -155,16 +154,6 @@ test.each(["plain 1 2", "2 1 plain"])("a rebuild that finds the contents %s keep
   collect(table);
   expect(versionIn(table).details).toMatchObject(contentOf("2"));
   expect(order.split(" ").filter((text) => !table.isDeleted(partOf(text).key))).toEqual(["2"]);
-});
-
-test("older releases can neither receive a rewritten row nor open its database", () => {
-  const [a] = cluster();
-  rewrite(a, "1");
-  const rows = [...a.changes({})].filter(({ id }) => id === ID);
-  const versions = sealed(rows);
-  expect(JSON.stringify(versions)).not.toMatch(/"(details|sealed)":/);
-  expect(unsealed({ versions }).versions).toMatchObject(rows);
-  expect(a.get("PRAGMA user_version")?.["user_version"]).toBe(4);
 });
 
 test("a vacuum waits until its copies fit, and says how much space it lacks", () => {

@@ -1,7 +1,5 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { backUp } from "../../../src/backup/back-up.ts";
-import { openTarget } from "../../../src/backup/open-target.ts";
 import { AS_OPERATOR, DiskNodes } from "../../support/processes/disk-nodes.ts";
 import { eventually } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -168,20 +166,6 @@ describe("on one node", () => {
     expect(await read()).toBe(CONTENT);
     await nodes.run(`rm ${key}`);
     await expect(nodes.run(`restore ${target} ${key}`)).rejects.toMatchObject({ code: "DELETED" });
-  });
-
-  test("a backup through a node that takes no reports keeps lost blobs, and drops deleted ones", async () => {
-    const deleted = await nodes.cask.store("deleted");
-    await nodes.run(`backup ${target}`);
-    await nodes.run(`rm ${deleted.key}`);
-    await nodes.loseWithoutTrace(key, deleted.key);
-    const { cask } = nodes;
-    const send = cask.requests.send.bind(cask.requests);
-    // Such a node answers as it does for a missing blob.
-    const fetch = async () => Response.json({ error: { code: "NOT_FOUND", message: "no route" } }, { status: 404 });
-    cask.requests.send = (path, request) => send(path, path === "/blobs/missing/" ? { ...request, fetch } : request);
-    const result = await backUp({ cask, target: openTarget(target, {}), bytesPerSecond: 1e9, onProblem: jest.fn() });
-    expect(result).toMatchObject({ blobs: 3, problems: 0 });
   });
 });
 

@@ -16,7 +16,9 @@ import {
   UploadPartCopyCommand,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
+import { VERSION } from "../../../src/core/version.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { HEADER } from "../../support/metadata/header.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { codeOf, s3ClientFor } from "../../support/s3/s3-client.ts";
 
@@ -196,8 +198,8 @@ it("keeps an upload open whose condition does not hold", async () => {
 
 /** What other nodes learn of this one. */
 async function versions(): Promise<ReadonlyArray<{ name: string; state: string }>> {
-  const headers = { "x-cask-cluster-secret": SECRET };
-  const body = JSON.stringify({ member: "other", seen: {}, wallMs: Date.now() });
+  const headers = { "x-cask-cluster-secret": SECRET, "x-cask-version": VERSION };
+  const body = JSON.stringify({ member: "other", seen: {}, wallMs: Date.now(), header: HEADER });
   const answer = await fetch(`${node.url}/local/changes/`, { method: "POST", headers, body });
   return (await answer.text())
     .trim()

@@ -1,7 +1,9 @@
 import { auditStateOf, coverageOf } from "../../../src/serving/status/coverage.ts";
 
+const AUDIT = { cleanAgeMs: 55, lossAgeMs: null, isPending: false, obstacle: null };
+
 /** At the time 100, it has compared its replicas up to 50, and has seen its last gap at 10. */
-const HOLDER = { askedMs: 100, answeredMs: 100, watermarkAgeMs: 50, gapAgeMs: 90, oneDomainGapAgeMs: 90 };
+const HOLDER = { askedMs: 100, answeredMs: 100, watermarkAgeMs: 50, gapAgeMs: 90, oneDomainGapAgeMs: 90, audit: AUDIT };
 const NOW = { atMs: 100, needsComparison: false };
 
 test("a comparison after the last gap is enough for the status, but not for a wait that began later", () => {
@@ -22,14 +24,12 @@ test("a slow response can't make a gap look older than the watermark", () => {
 
 describe("a wait that began at 40", () => {
   const WAIT = { atMs: 40, needsComparison: true };
-  const AUDIT = { cleanAgeMs: 55, lossAgeMs: null, isPending: false, obstacle: null };
 
   test.each([
     [AUDIT, undefined],
     [{ ...AUDIT, cleanAgeMs: 60 }, "due"],
     [{ ...AUDIT, cleanAgeMs: null }, "due"],
     [{ ...AUDIT, cleanAgeMs: 60, isPending: true }, "pending"],
-    [undefined, "unsupported"],
   ])("needs a clean audit that began later, and a status needs none: %j", (audit, state) => {
     expect(auditStateOf({ ...HOLDER, audit }, WAIT)).toBe(state);
     expect(auditStateOf({ ...HOLDER, audit }, NOW)).toBeUndefined();

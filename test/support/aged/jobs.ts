@@ -13,7 +13,6 @@ const UPLOADER_COUNT = 16;
 /** Requests that work until they are done or their client leaves. They run while all workers are paused. */
 export const LONG_REQUESTS: readonly Call[] = [
   http("GET /verify/"),
-  http(`POST /verify/?place=${BUCKETS.large}`),
   http("GET /files-lost/"),
   http("GET /files-found/"),
   http("POST /files-found/", { body: {} }),

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { isDeepStrictEqual } from "node:util";
 import { DAY_MS } from "../../../src/core/limits.ts";
+import { VERSION } from "../../../src/core/version.ts";
 import { HEADER } from "../../../src/peer/protocol.ts";
 import { alone } from "../machines/commands.ts";
 import type { Fleet } from "../machines/fleet.ts";
@@ -144,7 +145,7 @@ export class AgedServer {
   }
 
   private headersFor({ api }: Call): Record<string, string> {
-    if (api === "peer") return { [HEADER.secret]: this.clusterSecret };
+    if (api === "peer") return { [HEADER.secret]: this.clusterSecret, [HEADER.version]: VERSION };
     return { authorization: `Bearer ${ROOT.secret}`, accept: api === "console" ? "text/html" : "application/json" };
   }
 }

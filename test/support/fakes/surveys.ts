@@ -1,3 +1,4 @@
+import type { NodeHealth, NodeReport } from "../../../src/peer/overview-protocol.ts";
 import type { NodeState } from "../../../src/serving/status/impact.ts";
 import type { Survey } from "../../../src/serving/status/survey.ts";
 
@@ -42,4 +43,33 @@ export function surveyOf(zones = "a", { writeQuorum = 1, needsMajority = false, 
 /** `uuids`: a digit for each node that changes. */
 export function changed(survey: Survey, uuids: string, change: Partial<NodeState>): Survey {
   return { ...survey, nodes: survey.nodes.map((node) => (uuids.includes(node.uuid) ? { ...node, ...change } : node)) };
+}
+
+/** The report of a healthy node that has compared its replicas just now. */
+export function reportOf(health: Partial<NodeHealth> = {}): NodeReport {
+  return {
+    state: {
+      acceptsBlobs: true,
+      isFailing: false,
+      isRebuilding: false,
+      hasMetadata: true,
+      isLearner: false,
+      isDraining: false,
+      isCaughtUp: true,
+    },
+    ring: "ring",
+    voting: { voters: [], quorum: 1, leastQuorum: 1, isChanging: false },
+    drain: { state: "no", text: "" },
+    removable: [],
+    health: {
+      unready: [],
+      unfinished: null,
+      watermarkAgeMs: 0,
+      gapAgeMs: 60_000,
+      oneDomainGapAgeMs: 60_000,
+      audit: { cleanAgeMs: 0, lossAgeMs: null, isPending: false, obstacle: null },
+      slowPeers: [],
+      ...health,
+    },
+  };
 }

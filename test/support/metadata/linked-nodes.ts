@@ -1,7 +1,10 @@
+import type { Buckets } from "../../../src/buckets/buckets.ts";
+import { conditionOf } from "../../../src/buckets/expiry.ts";
 import type { ClusterView } from "../../../src/cluster/cluster-view.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
+import { VERSION } from "../../../src/core/version.ts";
 import { Replicator } from "../../../src/metadata/replication/replicator.ts";
 import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
 import type { Wiring } from "../../../src/node/wiring.ts";
@@ -12,6 +15,9 @@ import { ManualClock } from "../fakes/manual-clock.ts";
 import { stub } from "../fakes/stub.ts";
 import { IDLE, unwired } from "../fakes/unwired.ts";
 
+/** No bucket has a TTL or versioning. */
+const PLAIN_BUCKETS = stub<Buckets>({ rule: () => ({ ttlSeconds: null }), hasVersioning: () => false });
+
 /** Nodes with lists in memory, whose requests take no time. No worker runs: tests call `round`. */
 export class LinkedNodes<Name extends string> {
   readonly clock = new ManualClock();
@@ -21,7 +27,6 @@ export class LinkedNodes<Name extends string> {
   readonly wirings = {} as Record<Name, Wiring>;
   /** The node that reaches no other one. */
   apart = "";
-  version = "0.3.0";
   onRemoval: () => void = () => undefined;
   /** Sends the answer of a node to a fetch. */
   send: (parts: Iterable<ChangesPart>, from: Name) => Iterable<ChangesPart> | AsyncIterable<ChangesPart> = (parts) => [
@@ -69,13 +74,14 @@ export class LinkedNodes<Name extends string> {
   restart(self: Name): void {
     const metastore = this.metastores[self];
     const view = () => this.viewOf(self);
-    const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval(), conditionOf: stub<never>({}) };
+    const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval() };
     this.wirings[self] = unwired();
     this.replicators[self] = new Replicator({
       ...IDLE.incoming,
       ...this.wirings[self].exchange,
       ...this.parts,
       ...hooks,
+      conditionOf: (change) => conditionOf(change, { metastore, buckets: PLAIN_BUCKETS }),
       metastore,
       view,
       staleReads: "auto",
@@ -110,13 +116,14 @@ export class LinkedNodes<Name extends string> {
         if ([self, uuid].includes(this.apart as Name)) throw new CaskError("PEER_FAILED", "the network is divided");
         return this.replicators[uuid].exchange;
       };
-      const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "queryMetadata" | "askEncryption"> = {
+      const member: Partial<MemberRequests> = {
         fetchChanges: async (request, use) => use(stub(this.send(await reach().answerFetch(request), uuid))),
         announceChanges: async (announcement) => reach().answerAnnouncement(announcement),
+        changeFile: async (change) => reach() && this.replicators[uuid].decider.decide(change),
         queryMetadata: (query) => this.answer(query),
         askEncryption: async () => reach() && this.reportOf(uuid),
       };
-      return { uuid, baseUrl: uuid, live, version: this.version, peer: uuid === self ? {} : { member } };
+      return { uuid, baseUrl: uuid, live, version: VERSION, peer: uuid === self ? {} : { member } };
     });
     const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);
     const { quorum } = this;

@@ -23,7 +23,7 @@ export function clusterNotices(status: Status, risk: Risk): Notice[] {
 function aboutOthersPurge({ purge }: Status): Notice[] {
   if (!purge?.other_nodes.length) return [];
   const summary = `Purged data may remain on ${purge.other_nodes.join(", ")}.`;
-  const remedy = "A node erases it while it runs; an older one needs an upgrade first.";
+  const remedy = "A node erases it while it runs.";
   return [notice("warn", "purge_elsewhere", summary, remedy)];
 }
 

@@ -7,9 +7,7 @@ export function aboutLostObjects({ files_without_bytes: counts }: Status): Notic
   const notices: Notice[] = [];
   if (counts?.lost) {
     const summary = `Lost objects: no node has the bytes of ${formatCount(counts.lost, "object")}.`;
-    const remedy =
-      '"cask lost" lists them. ' +
-      'Try "cask verify --recover" first. Restore the rest with "cask restore", upload them again, or delete them.';
+    const remedy = '"cask lost" lists them. ' + 'Restore them with "cask restore", upload them again, or delete them.';
     notices.push(notice("bad", "objects_lost", summary, remedy));
   }
   if (counts?.unavailable) {

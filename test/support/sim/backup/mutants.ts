@@ -269,12 +269,6 @@ export const BACKUP_MUTANTS = [
     ],
   },
   {
-    name: "restore-forgets-first-state",
-    what: "an interrupted restore into an empty cluster goes on with less access",
-    hunter: "backup-recovery",
-    edits: [{ file: "src/backup/restoring/choose-limit.ts", from: "info.firstRestoredState === state", to: "false" }],
-  },
-  {
     name: "restore-revives-policy",
     what: "a policy returns although it was narrowed later",
     hunter: "backup-recovery",

@@ -17,15 +17,6 @@ export const WITH_RETIRED_SERIES = {
       expect(Math.max(...lengths) < 30, `the vectors have ${lengths} entries`);
       const [first] = node(1).table.answer(node(2).table.versionVector(), 0);
       expect(first?.versions.length === 0 && !first.end?.retired, "a current node gets rows of retired series");
-      const ofOlder = {
-        member: "old",
-        seen: node(1).table.expanded(node(1).table.versionVector()),
-        wallMs: 0,
-        lacksNames: false,
-      };
-      const [long] = await node(1).replicator.exchange.answerFetch(ofOlder);
-      const longCount = Object.keys(long?.end?.seen ?? {}).length;
-      expect(long?.versions.length === 0 && longCount > 70, "version 0.2 gets rows, or a short vector");
       await wipe(3);
       await wait(5_000);
       only("23");

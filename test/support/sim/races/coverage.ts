@@ -29,7 +29,6 @@ export const WITHOUT_CASE: Readonly<Record<string, readonly string[]>> = {
     "POST /drain/",
     "POST /retire/",
     "POST /workers/<name>/<action>/",
-    "POST /verify/",
     "POST /backup-state/",
     "POST /forget/",
     "POST /join/",

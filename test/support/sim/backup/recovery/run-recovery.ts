@@ -87,7 +87,7 @@ class Recovery {
 
     if (plan === "state as it was") {
       this.limit = undefined;
-      await this.restore({ atMs, keys: true, replace: true });
+      await this.restore({ atMs, rollbackAccess: true, replace: true });
       return this.assertRecovered(healthy);
     }
     if (plan === "advice followed") await this.followAdvice(newest);
