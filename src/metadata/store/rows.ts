@@ -1,13 +1,10 @@
 /** Stores, updates and ends rows of `versions`. Each change gets a number, by which peers pull it. */
 
-import { hasEncryption, isRewritten } from "../../peer/encryption-protocol.ts";
-import { FORMER_CONTENTS } from "../internal-objects.ts";
 import { type Ending, isProtected } from "../object-version.ts";
 import { isIntact } from "./checksum.ts";
 import { ABORTED_COLUMNS, detailsOf } from "./codec.ts";
 import { withEnding } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
-import { allowEncryption, allowRewrites } from "./key-uses.ts";
 import { type RowCopy, supersedes } from "./merge-rule.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { GONE, type NewVersion, OPEN, STATES, type VersionRow } from "./stored-row.ts";
@@ -35,7 +32,6 @@ export function liveRowOf(db: SqliteFile, id: string): VersionRow | undefined {
 /** Stores a row if it is new, or if it `supersedes` the local copy. Returns whether it did. */
 export function put(db: SqliteFile, row: NewVersion, state: number, change = nextChange(db), ms = db.changedMs) {
   const { id, bucket, name, expiresMs, sizeBytes, details } = row;
-  upgradeFormatFor(db, row);
   const { seriesId, number } = change;
   const inserted = db.run(INSERT, id, bucket, name, state, ms, expiresMs, sizeBytes, details, seriesId, number);
   if (inserted.changes === 1) return true;
@@ -56,18 +52,12 @@ export function putOver(
   ms = db.changedMs,
 ): boolean {
   const { id, expiresMs, sizeBytes, details } = row;
-  upgradeFormatFor(db, row);
   const offered = { id, state, changed_ms: ms, size: sizeBytes, details };
   if (!db.checked(() => supersedes(offered, stored))) return false;
   // A restored version has new blobs, which must be removed when it ends again.
   const hasDataAgain = stored.removed !== 0 && detailsOf(details).nonce !== detailsOf(stored.details).nonce;
   const removed = hasDataAgain ? 0 : stored.removed;
   return db.run(REPLACE, state, ms, expiresMs, sizeBytes, details, seriesId, number, removed, id).changes === 1;
-}
-
-function upgradeFormatFor(db: SqliteFile, row: NewVersion): void {
-  if (hasEncryption(row.details)) allowEncryption(db);
-  if (isRewritten(row.details) || FORMER_CONTENTS.keyOf(row) !== null) allowRewrites(db);
 }
 
 /** Sets columns of a row. Returns false if it is missing, or does not meet the condition `onlyIf`. */

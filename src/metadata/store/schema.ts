@@ -39,14 +39,13 @@ function counting(state: number, suffix: string, prefix: string): string {
 
 const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT, WITHOUT ROWID";
 
-/** The latest format. A database moves to 2, 3 and 4 with its first versioned, encrypted and re-encrypted row. */
+/** The latest format. `migration.ts` brings each database to it. */
 export const FORMAT = 4;
 
 /** A database has this format only while a backlog is half applied. Older releases would serve from it. */
 export const HALF_APPLIED_FORMAT = 5;
 
-/** Upgrades a database to format 2. Until then, no write pays for these triggers. */
-export const WITH_HISTORY = `${counting(NONCURRENT, "_kept", `'${NONCURRENT_TOTALS}' || `)} PRAGMA user_version = 2`;
+export const NONCURRENT_COUNTING = counting(NONCURRENT, "_kept", `'${NONCURRENT_TOTALS}' || `);
 
 /**
  * `series` numbers the changes: each start of a node begins a new one. `versions` is also the queue

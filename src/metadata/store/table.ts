@@ -3,12 +3,13 @@ import { assertKnowsChangesSince, listForBackup } from "./backup-listing.ts";
 import { isFencedOff, standingFences } from "./bucket-fence.ts";
 import * as decisions from "./decisions.ts";
 import * as pages from "./events/pages.ts";
-import { hasPurgedEvents, trackPurgedEvents } from "./events/purged-events.ts";
+import { hasPurgedEvents } from "./events/purged-events.ts";
 import * as queues from "./events/queues.ts";
 import * as gc from "./gc.ts";
 import { keyUses } from "./key-uses.ts";
 import * as lists from "./lists.ts";
 import * as localState from "./local-state.ts";
+import { migrate } from "./migration.ts";
 import { neededKeys } from "./needed-keys.ts";
 import { buildMissingIndexes } from "./optional-indexes.ts";
 import * as outgoing from "./outgoing-changes.ts";
@@ -141,8 +142,7 @@ function prepare(db: SqliteFile): void {
   db.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;");
   db.limitLog("normal");
   db.exec(SCHEMA);
-  trackPurgedEvents(db);
-  if (format === 0) db.exec("PRAGMA user_version = 1");
+  migrate(db, format);
   buildMissingIndexes(db);
   if (backlog?.end) return; // its rows may belong to series that the vector lacks
   if (!backlog?.bookmark) clearStaged(db);

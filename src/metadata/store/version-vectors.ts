@@ -22,10 +22,6 @@ export function ownerOf(uuid: string): string {
   return `${hash("sha1", uuid).slice(0, 8)}.`;
 }
 
-/** Added to the schema with the first mark. A series that continues after it was retired is in the vector again. */
-const RETIRED = `ALTER TABLE series ADD COLUMN retired INTEGER NOT NULL DEFAULT 0;
-  CREATE INDEX unretired ON series (name) WHERE seen <> retired`;
-
 /** The rows that one step of `countChanges` reads. */
 const STEP_COUNT = 200;
 
@@ -78,7 +74,6 @@ export function joinVector(db: SqliteFile, column: Column, vector: Vector): void
 
 /** Lets a mark stand for changes that this node has. */
 export function retire(db: SqliteFile, mark: string, vector: Vector): void {
-  if (!db.defines("unretired")) db.exec(RETIRED);
   remember(db, mark, vector);
   joinVector(db, "seen", { [mark]: 1 });
   for (const [name, number] of Object.entries(vector)) {
@@ -86,9 +81,11 @@ export function retire(db: SqliteFile, mark: string, vector: Vector): void {
   }
 }
 
-/** Release 0.2 passes on a mark without the series it stands for. Dropping such a mark makes this node pull both. */
-export function dropBareMarks(db: SqliteFile, marks = marksIn(versionVector(db))): void {
-  for (const mark of marks) if (!recall(db, mark)) db.run("DELETE FROM series WHERE name = ?", mark);
+/** Release 0.2 stored a mark without the series it stands for. Dropping such a mark makes this node pull both. */
+export function dropBareMarks(db: SqliteFile): void {
+  for (const mark of marksIn(versionVector(db))) {
+    if (!recall(db, mark)) db.run("DELETE FROM series WHERE name = ?", mark);
+  }
 }
 
 export function marksIn(vector: Vector): string[] {

@@ -139,7 +139,7 @@ describe("a half-applied backlog", () => {
     expect(() => metastore.find("kept", "0")).toThrow("catching up");
     expect(receiver.recordEntries("", null)).toEqual([]);
     await metastore.backlog.finish();
-    expect([formatOf(receiver), versionsOf(receiver)]).toEqual([2, versionsOf(sender)]);
+    expect([formatOf(receiver), versionsOf(receiver)]).toEqual([4, versionsOf(sender)]);
     expect([...receiver.changes({})]).toEqual([...sender.changes({})]);
   });
 

@@ -10,7 +10,6 @@ import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
 import { DELETED_BUCKETS_ROW } from "../../../src/metadata/store/bucket-deletions.ts";
 import { markerOf } from "../../../src/metadata/store/codec.ts";
 import { purgedEvents } from "../../../src/metadata/store/events/purged-events.ts";
-import { allowRewrites } from "../../../src/metadata/store/key-uses.ts";
 import * as order from "../../../src/metadata/store/order.ts";
 import * as predicates from "../../../src/metadata/store/predicates.ts";
 import { NONCURRENT_TOTALS } from "../../../src/metadata/store/schema.ts";
@@ -84,7 +83,6 @@ let prepared: string[];
 let executed: string[];
 
 function runAssembledStatements(): void {
-  allowRewrites(table);
   table.retire("retired-1", {});
   written.enableVersioning("versioned");
   for (const bucket of ["docs", "versioned", "cockatiel"]) {

@@ -270,15 +270,12 @@ test("a longer period for keeping does not make the forgotten past look empty", 
   }
 });
 
-test("a database moves to format 2 with its first version, and ignores a peer that ends noncurrent ones", async () => {
+test("a database ignores a peer that ends noncurrent versions", async () => {
   const { put, table, objects, run } = await start();
   await put("a", "null");
-  const format = () => table.get("PRAGMA user_version")?.["user_version"];
-  expect(format()).toBe(1);
   await run(() => objects.bucketRequests.set(bucket, { versioning: "Enabled" }));
   const { id } = await put("a", "one");
   await put("a", "two");
-  expect(format()).toBe(2);
   const other = openTable(":memory:", "other");
   const rows = [...table.changes({})].map((row) => (row.id === id ? { ...row, state: "gone" as const } : row));
   other.transaction(() => other.apply(rows, { seen: table.versionVector(), purged: {}, isComplete: false } as never));

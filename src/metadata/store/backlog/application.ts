@@ -20,7 +20,7 @@ import { DELETED_BLOBS, noteDeletedBlobs } from "../gc.ts";
 import { countObjects } from "../lists.ts";
 import { FEW_ROWS_BYTES, WITH_LOG_FACTOR } from "../row-space.ts";
 import { rowOf } from "../rows.ts";
-import { HALF_APPLIED_FORMAT } from "../schema.ts";
+import { FORMAT, HALF_APPLIED_FORMAT } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { GONE, type NumberedRow, OPEN } from "../stored-row.ts";
 import { isOfHistory } from "../versions/current-version.ts";
@@ -82,16 +82,16 @@ export function stepBacklog(db: SqliteFile, limit: number): boolean {
     const state = backlogState(db);
     if (!state?.end) return true;
     const { end, batchCount, progress = firstProgress(db, end) } = state;
-    db.exec(`PRAGMA user_version = ${progress.format}`); // a merged row may upgrade it
 
     if (progress.listedId !== null) progress.listedId = listSeenRows(db, end.seen, progress.listedId, limit);
     else if (progress.mergedCount < batchCount) mergeNextBatch(db, progress);
     else if (!tidy(db, OBJECTS, limit)) {
       finish(db, end, progress, limit);
+      db.exec(`PRAGMA user_version = ${FORMAT}`);
       return true;
     }
 
-    saveState(db, { ...state, progress: { ...progress, format: formatOf(db) } });
+    saveState(db, { ...state, progress });
     db.exec(`PRAGMA user_version = ${HALF_APPLIED_FORMAT}`);
     return false;
   });
@@ -99,11 +99,7 @@ export function stepBacklog(db: SqliteFile, limit: number): boolean {
 
 function firstProgress(db: SqliteFile, end: ChangesEnd): Progress {
   const wasEmpty = !db.get(`SELECT 1 FROM versions WHERE state <> ${OPEN} LIMIT 1`);
-  return { listedId: end.isComplete ? "" : null, mergedCount: 0, postponedCount: 0, format: formatOf(db), wasEmpty };
-}
-
-function formatOf(db: SqliteFile): number {
-  return db.get<{ user_version: number }>("PRAGMA user_version")?.user_version ?? 0;
+  return { listedId: end.isComplete ? "" : null, mergedCount: 0, postponedCount: 0, wasEmpty };
 }
 
 type ListedRow = Pick<NumberedRow, "id" | "bucket" | "name" | "state" | "removed" | "number" | "series_name">;

@@ -40,8 +40,6 @@ export interface Progress {
   listedId: string | null;
   mergedCount: number;
   postponedCount: number;
-  /** The format of the database, apart from the backlog. */
-  format: number;
   readonly wasEmpty: boolean;
 }
 

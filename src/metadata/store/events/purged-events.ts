@@ -30,7 +30,7 @@ const noting = (name: StampName) => `INSERT INTO purged_events
     CAST(coalesce(${TIMES[name].map((time) => field(time))}, ${UNKNOWN_MS}) AS INTEGER)
   FROM (SELECT ${field(name)} AS stamp) WHERE stamp IS NOT NULL ${KEEP_LATEST};`;
 
-/** Triggers also work while an older release has the database. A peer that has purged a row may reuse its id. */
+/** A peer that has purged a row may reuse its id. */
 const SCHEMA = `
   CREATE TABLE purged_events (
     bucket TEXT, series TEXT, stamp TEXT NOT NULL, time_ms INTEGER NOT NULL, PRIMARY KEY (bucket, series)
@@ -43,9 +43,8 @@ const SCHEMA = `
 
 export function trackPurgedEvents(db: SqliteFile): void {
   if (db.defines("purged_events")) return;
-  db.exec(`BEGIN; ${SCHEMA}`);
+  db.exec(SCHEMA);
   store(db, untracked(db));
-  db.exec("COMMIT");
 }
 
 /** What to assume if only the purged changes are known: any of them may have been an event of any bucket. */

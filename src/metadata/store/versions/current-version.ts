@@ -7,7 +7,6 @@ import { top } from "../lists.ts";
 import { RANK } from "../order.ts";
 import { IS_NULL_VERSION, LIVE_OF_KEY } from "../predicates.ts";
 import { end } from "../rows.ts";
-import { WITH_HISTORY } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { LIVE, NONCURRENT, type RankedRow } from "../stored-row.ts";
 
@@ -57,8 +56,6 @@ export function isOfHistory(details: string): boolean {
  * delete marker, and the rest noncurrent. That depends on the rows alone, so nodes agree without coordination.
  */
 export function arrange(db: SqliteFile, bucket: string, name: string): void {
-  // Older releases would end all versions but one.
-  if (db.get<{ user_version: number }>("PRAGMA user_version")?.user_version === 1) db.exec(WITH_HISTORY);
   const live = db.all<RankedRow>(`${RANKED} WHERE ${LIVE_OF_KEY}`, bucket, name).filter(isIntact);
   const noncurrentNull = db.all<RankedRow>(
     `${RANKED} INDEXED BY kept_null WHERE ${NONCURRENT_OF_KEY} AND ${IS_NULL_VERSION}`,

@@ -11,7 +11,6 @@ import type { ObjectPart } from "../../object-version.ts";
 import { columnsOf, isIntact } from "../checksum.ts";
 import { decodeDetails, decodeHistory, detailsOf } from "../codec.ts";
 import { type Content, publishedDetails, withContent } from "../details-updates.ts";
-import { allowRewrites, hasRewrites } from "../key-uses.ts";
 import { remember } from "../local-state.ts";
 import { mergedTimeOf } from "../merge-rule.ts";
 import { idAt, timeOfId } from "../order.ts";
@@ -71,8 +70,7 @@ export function adoptContent(db: SqliteFile, found: NewVersion): void {
 
 /** Gives the local row and a peer's intact copy the later content, and lets `mergeRest` merge them. */
 export function mergeContent(db: SqliteFile, theirs: VersionRecord, mergeRest: (row: VersionRecord) => boolean) {
-  const mayDiffer = theirs.state !== "open" && (isRewritten(theirs.details) || hasRewrites(db));
-  const own = mayDiffer ? rowOf(db, theirs.id) : undefined;
+  const own = theirs.state === "open" ? undefined : rowOf(db, theirs.id);
   if (!own || !isOtherContent(own, theirs) || detailsOf(own.details).nonce !== detailsOf(theirs.details).nonce) {
     return mergeRest(theirs);
   }
@@ -109,7 +107,6 @@ function replaceContent(db: SqliteFile, row: VersionRow, content: Content): void
  * is the `rewrite` of the content that has won.
  */
 function retire(db: SqliteFile, version: VersionRow, details: string, replacedBy: string): void {
-  allowRewrites(db);
   remember(db, NEEDS_VACUUM, true);
   const { parts, sha1, encryption } = decodeDetails(details);
   const id = idOf(FORMER_CONTENTS, parts[0]);
