@@ -193,7 +193,7 @@ export class Twins {
     );
   }
 
-  /** Rejects if another attempt may help. To wait for an older node would block the upgrade that it needs. */
+  /** Rejects if another attempt may help. To wait for a node of 0.10 would block the upgrade that it needs. */
   private async withdraw(key: Key, { uuid, baseUrl, peer }: ViewNode): Promise<void> {
     const { view, removeOwn, log } = this.options;
     if (uuid === view().self) return removeOwn(key);

@@ -44,7 +44,7 @@ export function setNote(db: SqliteFile, name: string, note: unknown): void {
 }
 
 /**
- * A register needs no merge rule of its own, so older releases merge it correctly too. `supersedes` compares the
+ * A register needs no merge rule of its own. `supersedes` compares the
  * publication time, which here counts the resets, and then the download time, which here is the value.
  */
 function store(db: SqliteFile, name: string, value: number, resets: number, metadata = {}): void {

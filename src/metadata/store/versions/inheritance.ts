@@ -13,7 +13,7 @@
  * consequences:
  *
  * - The result does not depend on the order in which a node learns of the rows, and nodes that pass on the same change
- *   agree. Nodes of older releases receive it as an ordinary change.
+ *   agree.
  * - Without an overlap, a live heir gets nothing, because it has seen everything. Deleting or purging an earlier
  *   version therefore never changes an heir.
  * - A later change of the heir's own attribute wins, as the last writer always does.

@@ -6,7 +6,7 @@ const NO_GUARD: Edit = [
   ".filter(() => false)",
 ];
 
-const NO_CONSENSUS: Edit = ["metadata/update-record.ts", "!replicator.isAlone &&", "false &&"];
+const NO_CONSENSUS: Edit = ["metadata/update-record.ts", "usesDecider = !replicator.isAlone", "usesDecider = false"];
 
 const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
   [

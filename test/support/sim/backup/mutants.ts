@@ -246,7 +246,7 @@ export const BACKUP_MUTANTS = [
     name: "backup-knows-only-volumes",
     what: "a cluster with new drives is taken for another one",
     hunter: "backup",
-    edits: [{ file: "src/backup/snapshots/own-cluster.ts", from: "volumes.length === 0", to: "true" }],
+    edits: [{ file: "src/backup/snapshots/own-cluster.ts", from: "of newestFirst", to: "of []" }],
   },
   {
     name: "restore-trusts-volume",

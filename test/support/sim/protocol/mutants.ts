@@ -214,7 +214,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "higher-quorum-after-round",
     "a higher quorum counts for reads at once",
-    ["metadata/replication/members.ts", "return Math.min(this.state.leastQuorum, quorum,", "return Math.min(quorum,"],
+    ["metadata/replication/members.ts", "return Math.min(this.state.leastQuorum, this.quorum);", "return this.quorum;"],
   ],
   [
     "candidate-first",

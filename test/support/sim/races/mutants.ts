@@ -136,7 +136,7 @@ export const RACE_MUTANTS = [
     edits: [
       {
         file: "src/objects/attribute-changes.ts",
-        from: 'if ("tags" in change.attributes) await assertOutranLifecycle(services, stored.former, change);',
+        from: 'if ("tags" in change.attributes) await assertOutranLifecycle(services, former, change);',
         to: "",
       },
     ],
