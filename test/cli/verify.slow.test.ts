@@ -145,7 +145,7 @@ test("with a customer-provided key, an upload and a copy are good", async () => 
   const customerKey = { SSECustomerAlgorithm: "AES256", SSECustomerKey: randomBytes(32).toString("base64") };
   await put("upload", customerKey);
   await copy(customerKey);
-  expect(await verify()).toMatchObject({ exitCode: 0, totals: { checked: 3, good: 3 } });
+  expect(await verify(["docs"])).toMatchObject({ exitCode: 0, totals: { checked: 3, good: 3 } });
 });
 
 test("objects that only a stopped node has are unknown, not damaged", async () => {

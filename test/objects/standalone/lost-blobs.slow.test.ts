@@ -62,7 +62,7 @@ describe("on one node", () => {
     expect(await (await fetch(`${nodes.urls[0]}/metrics`)).text()).toContain("\ncask_blobs_lost 1\n");
     expect(JSON.stringify(await nodes.status())).not.toContain(key);
     await expectLost();
-    expect(await nodes.run("verify")).toContain(`damaged    ${key}: no node has an intact replica`);
+    expect(await nodes.run("verify")).toContain(`damaged  ${key}: no node has an intact replica`);
     await nodes.cask.store(CONTENT);
     await expectNoLoss();
   });
