@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { isDeepStrictEqual } from "node:util";
 import { DAY_MS } from "../../../src/core/limits.ts";
+import { VERSION } from "../../../src/core/version.ts";
 import { HEADER } from "../../../src/peer/protocol.ts";
 import { alone } from "../machines/commands.ts";
 import type { Fleet } from "../machines/fleet.ts";
@@ -151,6 +152,6 @@ export function prepared(call: Call, machine: Machine, clusterSecret: string) {
 }
 
 function headersFor({ api }: Call, clusterSecret: string): Record<string, string> {
-  if (api === "peer") return { [HEADER.secret]: clusterSecret };
+  if (api === "peer") return { [HEADER.secret]: clusterSecret, [HEADER.version]: VERSION };
   return { authorization: `Bearer ${ROOT.secret}`, accept: api === "console" ? "text/html" : "application/json" };
 }

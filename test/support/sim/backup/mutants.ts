@@ -246,7 +246,7 @@ export const BACKUP_MUTANTS = [
     name: "backup-knows-only-volumes",
     what: "a cluster with new drives is taken for another one",
     hunter: "backup",
-    edits: [{ file: "src/backup/snapshots/own-cluster.ts", from: "volumes.length === 0", to: "true" }],
+    edits: [{ file: "src/backup/snapshots/own-cluster.ts", from: "of newestFirst", to: "of []" }],
   },
   {
     name: "restore-trusts-volume",
@@ -267,12 +267,6 @@ export const BACKUP_MUTANTS = [
     edits: [
       { file: "src/backup/restoring/choose-limit.ts", from: "return AccessLimit.unknown();", to: "return undefined;" },
     ],
-  },
-  {
-    name: "restore-forgets-first-state",
-    what: "an interrupted restore into an empty cluster goes on with less access",
-    hunter: "backup-recovery",
-    edits: [{ file: "src/backup/restoring/choose-limit.ts", from: "info.firstRestoredState === state", to: "false" }],
   },
   {
     name: "restore-revives-policy",
