@@ -19,9 +19,9 @@ export default {
   setupFilesAfterEnv: ["<rootDir>/test/support/equal-buffers.ts"],
   testTimeout: 60_000,
   maxWorkers: 2,
-  transformIgnorePatterns: ["/node_modules/(?!@noble/|envalid/|client-zip/|jose/)"],
+  transformIgnorePatterns: ["/node_modules/(?!@noble/|@exodus/|envalid/|client-zip/|jose/)"],
   transform: {
-    "^.+\\.ts$|/(@noble|envalid|client-zip|jose)/.+\\.js$": [
+    "^.+\\.ts$|/(@noble|@exodus|envalid|client-zip|jose)/.+\\.js$": [
       "@swc/jest",
       { jsc: { parser: { syntax: "typescript" }, target: "es2023" }, module: { type: "commonjs" } },
     ],

@@ -1,5 +1,6 @@
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
+import { retry } from "../core/async/retry.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { type AnnouncementOptions, announceFailure, whileAnnounced } from "./announcement.ts";
@@ -74,15 +75,13 @@ export async function backUp(options: BackupOptions): Promise<BackupResult> {
 
 /** Takes the target's lock, and waits for it while old snapshots are being removed. */
 async function whileLocked<T>(options: BackupOptions, clock: Clock, work: (lock: Lock) => Promise<T>): Promise<T> {
-  for (let waitedMs = 0; ; waitedMs += LOCK_RETRY_MS) {
-    try {
-      return await Lock.hold(options.target, "backup", clock, work);
-    } catch (error) {
-      if (!hasCode(error, "PRECONDITION_FAILED") || waitedMs > STALE_MS) throw error;
-      if (waitedMs === 0) options.onNote?.(`waiting, because ${error.message}`);
-      await clock.sleep(LOCK_RETRY_MS, options.signal);
-    }
-  }
+  const pauseMsAfter = (error: unknown, count: number) => {
+    const waitedMs = (count - 1) * LOCK_RETRY_MS;
+    if (!hasCode(error, "PRECONDITION_FAILED") || waitedMs > STALE_MS) throw error;
+    if (count === 1) options.onNote?.(`waiting, because ${error.message}`);
+    return LOCK_RETRY_MS;
+  };
+  return retry(() => Lock.hold(options.target, "backup", clock, work), { clock, pauseMsAfter, signal: options.signal });
 }
 
 function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInfo): Promise<BackupResult> {

@@ -1,10 +1,9 @@
 import { KEY_PATH } from "../backup/encryption/key-file.ts";
 import { changePassword } from "../backup/encryption/unlock.ts";
 import { type OpenOptions, openStoredTarget } from "../backup/open-target.ts";
-import { readTextFile } from "../config/text-file.ts";
+import { encodingWarning, readSecretFile } from "../config/text-file.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
-import { encodingWarning } from "../core/text.ts";
 import type { Terminal } from "./terminal.ts";
 
 interface PasswordCommandOptions extends OpenOptions {
@@ -36,7 +35,7 @@ export async function runChangePassword(
 
 function readNewPassword(file: string): string {
   try {
-    const password = readTextFile(file).trim();
+    const password = readSecretFile(file).trim();
     if (password === "") throw new Error(`${file} is empty`);
     return password;
   } catch (error) {

@@ -1,5 +1,5 @@
-import type { Config, Environment } from "../config/config.ts";
-import { type EnvFile, loadEnvFile } from "../config/env-file.ts";
+import type { Environment } from "../config/config.ts";
+import { type Assignment, type EnvFile, loadEnvFile, SETTING, typedValueOf } from "../config/env-file.ts";
 import { budgetWarnings } from "../config/memory-setting.ts";
 import type { ResolvedSettings } from "../config/resolve.ts";
 import { CaskError } from "../core/errors.ts";
@@ -10,6 +10,16 @@ const NO_KEYS = "no access keys: everybody who reaches the node may read and wri
 const GUESSED_SERVER = "this checks the settings for `cask server`. For a plain node, add --as node";
 const QUOTED =
   '"docker run --env-file" keeps the quotes in the value. For that command, remove them. Compose and systemd read them correctly';
+
+const EXPORTED = "systemd and Docker don't read a line with export. For them, remove that word";
+
+/** Node.js and the libraries of a node read these. */
+const RUNTIME_VARIABLES = /^(NODE_|UV_|PG|TZ$)/;
+
+const PLAIN_FORM = /^(export )?[ \t]*\w+[ \t]*=[ \t]*('[^']*'|"[^"\\$`]*"|[^'"\\$`#\u00a0]*)[ \t]*$/;
+
+/** systemd reads on until such a quote is closed. */
+const OPEN_QUOTE = /^['"]/;
 
 export interface CheckOptions {
   readonly file?: string | undefined;
@@ -29,25 +39,18 @@ interface Row {
 /** Checks the settings in a file, or else those of `shell`. A file must be valid for all programs that read it. */
 export async function checkConfig(terminal: Terminal, options: CheckOptions, shell: Environment): Promise<void> {
   const file = options.file === undefined ? undefined : loadEnvFile(options.file);
+  if (file) assertPlainForm(options.file as string, file);
   const fileWarnings = file ? lineWarnings(file) : [];
   // Print these now, because the preview below throws if a setting is invalid.
   for (const warning of fileWarnings) terminal.note(`warning: ${warning}`);
   const given = file?.env ?? shell;
   const command = options.as ?? impliedCommand(given);
-  // A server looks for certificates in the home folder.
-  const preview = (env: Environment) => previewStart(command, { HOME: shell["HOME"], ...env });
   // Without --as, the command is a guess. Say so before the preview, because a wrong guess may be why it throws.
   const isServerGuessed = command === "server" && !options.as && !given["MINIO_VOLUMES"];
   const guessWarnings = isServerGuessed ? [GUESSED_SERVER] : [];
   for (const warning of guessWarnings) terminal.note(`warning: ${warning}`);
-  const resolved = await preview(given);
-  if (file?.warnings.length) {
-    // systemd reads some lines differently: for example, a comment after a value becomes a part of the value.
-    const underSystemd = await preview(file.verbatim);
-    if (isProtected(resolved.config) && !isProtected(underSystemd.config)) {
-      throw new CaskError("BAD_CONFIG", "with systemd, the node would have no access keys: correct the lines above");
-    }
-  }
+  // A server looks for certificates in the home folder.
+  const resolved = await previewStart(command, { HOME: shell["HOME"], ...given });
   const settingWarnings = [...resolved.warnings, ...budgetWarnings(resolved.config)];
   for (const warning of settingWarnings) terminal.note(`warning: ${warning}`);
 
@@ -68,16 +71,40 @@ export async function checkConfig(terminal: Terminal, options: CheckOptions, she
   await terminal.result(result, lines.join("\n"));
 }
 
-function lineWarnings({ warnings, foreignLines, quotedLines }: EnvFile): string[] {
-  return [
-    ...warnings,
-    ...foreignLines.map((number) => `line ${number}: is not a setting of cask; those begin with CASK_ or MINIO_`),
-    ...quotedLines.map((number) => `line ${number}: ${QUOTED}`),
-  ];
+function lineWarnings({ assignments }: EnvFile): string[] {
+  return assignments.flatMap((assignment, i) => {
+    const { lineNumber, name, text, value } = assignment;
+    const warnings: string[] = [];
+    if (!SETTING.test(name)) {
+      if (!RUNTIME_VARIABLES.test(name)) warnings.push("is not a setting of cask; those begin with CASK_ or MINIO_");
+    } else {
+      if (text.startsWith("export")) warnings.push(EXPORTED);
+      // The options of CASK_BACKUP need quotes for a shell, and a node refuses to start if Docker has kept them.
+      if (typedValueOf(assignment) !== value && name !== "CASK_BACKUP") warnings.push(QUOTED);
+      if (assignments.slice(0, i).some((each) => each.name === name)) warnings.push(`${name} replaces an earlier line`);
+    }
+    return warnings.map((warning) => `line ${lineNumber}: ${warning}`);
+  });
 }
 
-function isProtected({ CASK_ACCESS_KEYS: keys }: Config): boolean {
-  return keys.length > 0;
+/**
+ * Under systemd or Docker, a node never sees the file, and so can't notice that they have skipped a line or changed its
+ * value. They agree only on the form that the manual prescribes.
+ */
+export function assertPlainForm(path: string, { assignments, bytes }: EnvFile & { readonly bytes: Buffer }): void {
+  const lines = bytes.toString().split(/\r?\n/);
+  const isPlain = ({ lineNumber, name, text, value }: Assignment) => {
+    const isSeenAlike = lines[lineNumber - 1] === text.split("\n")[0] && !lines[lineNumber - 2]?.endsWith("\\");
+    return SETTING.test(name) ? isSeenAlike && PLAIN_FORM.test(text) : !OPEN_QUOTE.test(value);
+  };
+  const others = assignments.filter((assignment) => !isPlain(assignment));
+  if (others.length === 0) return;
+  throw new CaskError(
+    "BAD_CONFIG",
+    `systemd or Docker would misread line ${others.map(({ lineNumber }) => lineNumber).join(", ")} of ${path}. ` +
+      "Save it as UTF-8 without a byte order mark, and write NAME=VALUE without invisible characters. " +
+      "Put comments on lines of their own, and values with #, $ or \\ in 'single quotes'",
+  );
 }
 
 /**

@@ -1,3 +1,4 @@
+import { retry } from "../core/async/retry.ts";
 import { CaskError } from "../core/errors.ts";
 import type { NodeRequests } from "./node-requests.ts";
 
@@ -61,14 +62,12 @@ export async function* watch(requests: NodeRequests, path: string, options: Watc
   }
 }
 
-async function ask(requests: NodeRequests, path: string, query: Record<string, string>, signal?: AbortSignal) {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await requests.json<ChangesAnswer>(`${path}?events&${new URLSearchParams(query)}`, { signal });
-    } catch (error) {
-      if (error instanceof CaskError || signal?.aborted) throw error;
-      if (attempt === ATTEMPTS_COUNT)
-        throw new CaskError("PEER_FAILED", "the event stream keeps being interrupted", error);
-    }
-  }
+function ask(requests: NodeRequests, path: string, query: Record<string, string>, signal?: AbortSignal) {
+  const pauseMsAfter = (error: unknown, count: number) => {
+    if (error instanceof CaskError || signal?.aborted) throw error;
+    if (count < ATTEMPTS_COUNT) return 0;
+    throw new CaskError("PEER_FAILED", "the event stream keeps being interrupted", error);
+  };
+  const target = `${path}?events&${new URLSearchParams(query)}`;
+  return retry(() => requests.json<ChangesAnswer>(target, { signal }), { clock: requests.clock, pauseMsAfter });
 }

@@ -7,7 +7,7 @@ import { weakenedLogin } from "./index-login.ts";
 import { formerLocalSecrets } from "./local-secret.ts";
 import { budgetOf } from "./memory-setting.ts";
 import { processVariables } from "./process-variables.ts";
-import { conflicts, isScrubConfigured, warningsFor } from "./rules.ts";
+import { conflicts, isScrubConfigured, misreadSettings, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import { mayBeUnmounted, TransientRefusal } from "./transient-refusal.ts";
@@ -66,7 +66,12 @@ export function loadConfig(variables: Environment, origins: Environment = {}): L
   const config = customCleanEnv(given, SETTINGS, (values) => complete(values, env, variables), {
     reporter: ({ errors, env: values }) => {
       const others = Object.entries(errors).filter(([name]) => !problems.has(name));
-      const together = [...conflicts(values as Partial<Values>), ...unknownNames(env), ...weakenedLogin(env)];
+      const together = [
+        ...conflicts(values as Partial<Values>),
+        ...unknownNames(env),
+        ...misreadSettings(env),
+        ...weakenedLogin(env),
+      ];
       report(
         [...problems.values(), ...invalid(others, env), ...together].map((problem) => withOrigins(problem, origins)),
         variables,

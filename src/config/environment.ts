@@ -21,7 +21,9 @@ export function readEnvironment(variables: Environment, options: readonly string
     Object.assign(byNode, parseEnv(bytes.toString())); // it skips some lines silently, and joins others
   }
   const ofShell = Object.entries(variables).filter(([name, value]) => byNode[name] !== value);
-  return { ...meant, ...withUsualNames(Object.fromEntries(ofShell)) };
+  const env = { ...meant, ...Object.fromEntries(ofShell) };
+  for (const [name, value] of Object.entries(env)) if (value) assertUsualSpelling(name);
+  return env;
 }
 
 /** Returns the files that Node.js has loaded variables from. Skips pipes, which can't be read a second time. */
@@ -32,17 +34,15 @@ function filesIn(args: readonly string[]): string[] {
     .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
 }
 
-/** Other programs pass on names in lower case, or with invisible characters or a dash of YAML before them. */
-function withUsualNames(given: Environment): Environment {
-  const env = { ...given };
-  for (const [typed, value] of Object.entries(given)) {
-    const name = typed.replace(/^[^\w#;]+|\W+$/g, "").toUpperCase();
-    if (name === typed || !VARIABLES.includes(name) || !value) continue;
-    if (env[name] && env[name] !== value) {
-      throw new CaskError("BAD_CONFIG", `${name} is also set as ${JSON.stringify(typed)}: remove one of them`);
-    }
-    env[name] = value;
-    delete env[typed];
-  }
-  return env;
+/**
+ * Other programs pass on names in lower case, or with invisible characters or a dash of YAML before them. Even the CLI
+ * must not ignore such a variable: it may be the password of a backup.
+ */
+function assertUsualSpelling(typed: string): void {
+  const name = typed
+    .replace(/^[^\w#;]+|\W+$/g, "")
+    .replaceAll(/[.-]/g, "_")
+    .toUpperCase();
+  if (name === typed || !VARIABLES.includes(name)) return;
+  throw new CaskError("BAD_CONFIG", `the variable ${JSON.stringify(typed)} is no setting: write exactly ${name}`);
 }

@@ -4,10 +4,10 @@ import { SystemClock } from "../core/async/clock.ts";
 import { messageOf } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import { DAY_MS, GOSSIP_METADATA_BYTES } from "../core/limits.ts";
-import { encodingWarning } from "../core/text.ts";
+import { isMisread, notUtf8 } from "../core/text.ts";
 import { ALL_NODES } from "../peer/protocol.ts";
 import { SETTINGS, type Values } from "./settings.ts";
-import { readTextFile } from "./text-file.ts";
+import { encodingWarning, readTextFile } from "./text-file.ts";
 import type { Setting } from "./validators.ts";
 
 /** Gossip metadata besides UUID, base URL, zone, and secret. */
@@ -146,5 +146,15 @@ function* unclearValues(env: Readonly<Record<string, string | undefined>>): Iter
 function* warningsIfOpen(values: Values): Iterable<string> {
   for (const name of ["CASK_ALLOWED_HOSTS", "CASK_S3_API_ORIGINS"] as const) {
     if (values[name].includes("*")) yield `${name} has *, so any web page can use this node: set CASK_ACCESS_KEYS`;
+  }
+}
+
+/** Backups and stored access keys may be encrypted with what cask has read, so these only cause a warning. */
+const USED_AS_READ = ["CASK_BACKUP_PASSWORD", "CASK_CLUSTER_SECRET", "CASK_CLUSTER_SECRET_OLD"];
+
+/** Yields a problem for each setting that has lost characters, and so would name another prefix, path or secret. */
+export function* misreadSettings(env: Readonly<Record<string, string | undefined>>): Iterable<string> {
+  for (const [name, value = ""] of Object.entries(env)) {
+    if (Object.hasOwn(SETTINGS, name) && !USED_AS_READ.includes(name) && isMisread(value)) yield notUtf8(name).message;
   }
 }

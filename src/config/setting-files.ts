@@ -3,7 +3,7 @@ import { Keyring } from "../encryption/keyring.ts";
 import { isEncryptedSecretFile, openSecretFile } from "../encryption/secret-file.ts";
 import { MinioVariables, withSettingsInFile } from "./minio/variables.ts";
 import { SETTINGS } from "./settings.ts";
-import { readTextFile } from "./text-file.ts";
+import { readSecretFile } from "./text-file.ts";
 import type { Setting } from "./validators.ts";
 
 type Variables = Readonly<Record<string, string | undefined>>;
@@ -94,7 +94,7 @@ function contentOf(file: string, name: string): string | undefined {
   const mayBeMissing = name === MAY_BE_MISSING;
   let text = "";
   try {
-    text = readTextFile(file);
+    text = readSecretFile(file);
   } catch (error) {
     if (!mayBeMissing || (error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
   }

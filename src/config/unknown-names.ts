@@ -26,7 +26,7 @@ export function* unknownNames(env: Readonly<Record<string, string | undefined>>)
     else if (/^cask/i.test(name)) {
       const nearest = nearestName(name.toUpperCase(), VARIABLES);
       // A name such as CASKET_PORT is another program's, but CASKADMIN_KEY is not.
-      if (/^cask_/i.test(name) || /KEY|PASSWORD/.test(nearest ?? "")) yield problemWith(name, nearest);
+      if (/^cask[_.-]/i.test(name) || /KEY|PASSWORD/.test(nearest ?? "")) yield problemWith(name, nearest);
     }
   }
 }

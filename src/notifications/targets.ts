@@ -5,7 +5,7 @@ import type { Dispatcher, Pool } from "undici";
 import type { Clock } from "../core/async/clock.ts";
 import { systemCode } from "../core/errors.ts";
 import { late } from "../core/late.ts";
-import { decodeLeniently } from "../core/text.ts";
+import { decodeText } from "../core/text.ts";
 import type { Webhook } from "../core/webhook.ts";
 import type { EventRule, ObjectEvent } from "../metadata/store/events/event.ts";
 import { trustingConnector } from "../peer/trusting-connector.ts";
@@ -105,7 +105,7 @@ export class Targets {
   private connect(webhook: Webhook): Connected {
     const { cert, key, token } = webhook;
     const { origin, pathname, search, username, password } = new URL(webhook.url);
-    const read = (file: string) => Buffer.from(decodeLeniently(readFileSync(file)));
+    const read = (file: string) => Buffer.from(decodeText(readFileSync(file)));
     const clientCertificate = cert && key ? { cert: read(cert), key: read(key) } : undefined;
     const { authorities } = this.options;
     const connect = trustingConnector({ authorities, clientCertificate, timeoutMs: ATTEMPT_MAX_MS });

@@ -160,7 +160,7 @@ test("checks settings", async () => {
   await writeFile(join(folder, "node.env"), "CASK_PORT=8080 # note\n");
   expect(await cask(["config", "check", "node.env"])).toMatchObject({
     code: 1,
-    error: expect.stringContaining("line 1: Node.js, Docker and systemd read CASK_PORT differently"),
+    error: expect.stringContaining("systemd or Docker would misread line 1"),
   });
   await writeFile(join(folder, "node.env"), "CASK_ZONE='a'\n");
   expect(await cask(["config", "check", "node.env"])).toMatchObject({

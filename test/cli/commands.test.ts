@@ -4,11 +4,13 @@ import { backUp } from "../../src/backup/back-up.ts";
 import { checkBackup } from "../../src/backup/check.ts";
 import { removeOld } from "../../src/backup/keep.ts";
 import { restore } from "../../src/backup/restore.ts";
+import { assertPlainForm } from "../../src/cli/check-config.ts";
 import { program } from "../../src/cli/program.ts";
 import { run } from "../../src/cli/run.ts";
 import { Terminal } from "../../src/cli/terminal.ts";
 import { get } from "../../src/cli/transfers.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
+import { loadEnvFile } from "../../src/config/env-file.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { type StartedNode, startNode } from "../../src/node/start-node.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
@@ -218,12 +220,20 @@ describe("in a folder", () => {
     expect(await cask(`config check ${file}`)).toMatch(/^warning: line 2: is not a setting of cask;(?!.*Secret)/s);
   });
 
+  test.each(["env/node0", "env/node1", "env/node2"])("%s has the form that all programs read alike", (file) => {
+    expect(() => assertPlainForm(file, loadEnvFile(file))).not.toThrow();
+  });
+
   test("a check of settings fails if systemd would not see the access keys", async () => {
     const file = `${await folders.make()}/env`;
     writeFileSync(file, "CASK_ACCESS_KEYS=a:secret-of-a:admin\n");
     expect(await cask(`config check ${file}`)).toBe("CASK_ACCESS_KEYS  set  (file)\nvalid");
     writeFileSync(file, "\uFEFFCASK_ACCESS_KEYS=a:secret-of-a:admin\n");
-    await expect(cask(`config check ${file}`)).rejects.toThrow("the node would have no access keys");
+    await expect(cask(`config check ${file}`)).rejects.toThrow("systemd or Docker would misread line 1 of");
+    for (const before of ["OTHER=C:\\", "# keys \\", 'OTHER="open']) {
+      writeFileSync(file, `${before}\nCASK_ACCESS_KEYS=a:secret-of-a:admin\n`);
+      await expect(cask(`config check ${file}`)).rejects.toThrow("systemd or Docker would misread line");
+    }
     await expect(cask(`config check ${file}.none`)).rejects.toMatchObject({ code: "BAD_CONFIG" });
   });
 });

@@ -32,17 +32,19 @@ describe("a process", () => {
     const paths = [await fileWith("CASK_PORT=1"), await fileWith("CASK_PORT=2"), "/no/such/file"];
     const options = paths.map((path) => `--env-file-if-exists=${path}`);
     expect(readEnvironment({ CASK_PORT: "2" }, options)).toEqual({ CASK_PORT: "2" });
-    const unclear = await fileWith(`\nCASK_ACCESS_KEYS: ${KEYS}`);
+    const unclear = await fileWith(`\n- CASK_ACCESS_KEYS=${KEYS}`);
     expect(() => readEnvironment({}, [`--env-file=${unclear}`])).toThrow(`${unclear} has ambiguous lines:\n  line 2`);
   });
 
-  test.each(["cask_access_keys", "\uFEFFCASK_ACCESS_KEYS", "- CASK_ACCESS_KEYS", "CASK_ACCESS_KEYS\u00A0"])(
-    "reads the variable %j, unless the usual name has another value",
-    (name) => {
-      expect(readEnvironment({ [name]: KEYS, home: "a" }, [])).toEqual({ CASK_ACCESS_KEYS: KEYS, home: "a" });
-      expect(() => readEnvironment({ [name]: KEYS, CASK_ACCESS_KEYS: "other" }, [])).toThrow("remove one of them");
-    },
-  );
+  test.each([
+    "cask_access_keys",
+    "cask-access-keys",
+    "\uFEFFCASK_ACCESS_KEYS",
+    "- CASK_ACCESS_KEYS",
+    "CASK_ACCESS_KEYS\u00A0",
+  ])("refuses the variable %j", (name) => {
+    expect(() => readEnvironment({ [name]: KEYS }, [])).toThrow("write exactly CASK_ACCESS_KEYS");
+  });
 
   test.each([
     ["CASK_ACCESS_KEY", "CASK_ACCESS_KEYS"],
@@ -68,6 +70,11 @@ describe("a file of keys", () => {
       { name: "boss", secret: "secret-of-boss", right: "admin", buckets: null },
       { name: "shop", secret: "with#inside", right: "write", buckets: null },
     ]);
+  });
+
+  test("is refused in Windows-1252, in which it would name another prefix", async () => {
+    const bytes = Buffer.from("shop:secret-of-shop:read:docs/Entwürfe/\n", "latin1");
+    await expect(load(bytes)).rejects.toThrow("CASK_ACCESS_KEYS is in an unknown encoding");
   });
 
   test("is refused if it has only comments", async () => {

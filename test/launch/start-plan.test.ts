@@ -76,7 +76,7 @@ test("a file keeps its access keys, whatever its encoding and the base URL", asy
   const [node] = await planLocalNodes([file], { CASK_BASE_URL: "http://10.0.0.1:8080" });
   expect(node?.["CASK_ACCESS_KEYS"]).toBe("a:secret-of-a:admin");
   expect(node?.["CASK_HOST"]).toBeUndefined();
-  writeFileSync(file, "CASK_ACCESS_KEYS: a:secret-of-a:admin\n");
+  writeFileSync(file, "- CASK_ACCESS_KEYS=a:secret-of-a:admin\n");
   await expect(planLocalNodes([file], {})).rejects.toThrow("line 1: write CASK_ACCESS_KEYS=VALUE");
 });
 

@@ -6,7 +6,7 @@ import * as v from "valibot";
 import { CaskError } from "../../core/errors.ts";
 import { KIB, MIB } from "../../core/limits.ts";
 import type { Random } from "../../core/random.ts";
-import { decodeLeniently } from "../../core/text.ts";
+import { decodeText } from "../../core/text.ts";
 import { Cipher, KEY_BYTES } from "../../replica/cipher.ts";
 import type { Target } from "../target.ts";
 
@@ -63,7 +63,7 @@ export async function readKeyFile(target: Target): Promise<string | null> {
     bytes = Buffer.concat([bytes, chunk]);
     if (bytes.length > FILE_MAX_BYTES) break;
   }
-  return decodeLeniently(bytes); // an operator may have put back a copy
+  return decodeText(bytes); // an operator may have put back a copy
 }
 
 export function writeKeyFile(target: Target, text: string): Promise<void> {

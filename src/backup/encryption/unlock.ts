@@ -3,6 +3,7 @@
 import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
 import type { Clock } from "../../core/async/clock.ts";
+import { retry } from "../../core/async/retry.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
 import { KEY_BYTES } from "../../replica/cipher.ts";
@@ -69,14 +70,12 @@ export async function findKey(target: Target, password: string): Promise<Unlocke
  */
 export async function findOrCreateKey(target: Target, options: UnlockOptions): Promise<Unlocked> {
   const { password, clock, random, signal } = options;
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return (await findKey(target, password)) ?? (await createKey(target, options));
-    } catch (error) {
-      if (!hasCode(error, "PRECONDITION_FAILED") || attempt === CREATE_ATTEMPTS) throw error;
-      await clock.sleep(random.next() * PAUSE_MAX_MS, signal);
-    }
-  }
+  const pauseMsAfter = (error: unknown, count: number) => {
+    if (!hasCode(error, "PRECONDITION_FAILED") || count === CREATE_ATTEMPTS) throw error;
+    return random.next() * PAUSE_MAX_MS;
+  };
+  const attempt = async () => (await findKey(target, password)) ?? createKey(target, options);
+  return retry(attempt, { clock, pauseMsAfter, signal });
 }
 
 async function createKey(target: Target, { password, clock, random }: UnlockOptions): Promise<Unlocked> {

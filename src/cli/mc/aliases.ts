@@ -2,7 +2,7 @@
 
 import { lstat, mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { decodeLeniently } from "../../core/text.ts";
+import { decodeText } from "../../core/text.ts";
 import { type Call, unless } from "./call.ts";
 
 export interface Alias {
@@ -35,7 +35,7 @@ async function isOwn(folder: string): Promise<boolean> {
 
 async function readConfig(call: Call): Promise<Record<string, Alias>> {
   const file = join(configFolder(call), "config.json");
-  const text = await readFile(file).then(decodeLeniently, unless(...UNREADABLE));
+  const text = await readFile(file).then(decodeText, unless(...UNREADABLE));
   try {
     const { aliases, hosts } = JSON.parse(text || "{}");
     return aliases ?? hosts ?? {};

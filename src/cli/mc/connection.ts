@@ -3,7 +3,7 @@ import type { Agent, IncomingMessage, RequestOptions } from "node:http";
 import { join } from "node:path";
 import { trustedAuthorities } from "../../config/trust.ts";
 import { fieldsOf } from "../../core/errors.ts";
-import { decodeLeniently } from "../../core/text.ts";
+import { decodeText } from "../../core/text.ts";
 import { configFolder } from "./aliases.ts";
 import { type Call, unless } from "./call.ts";
 
@@ -28,7 +28,7 @@ export async function agentFor(call: Call, url: string): Promise<Agent> {
   const folder = join(configFolder(call), "certs", "CAs");
   const ca = trustedAuthorities(undefined);
   for (const name of (await readdir(folder).catch(unless("ENOENT", "ENOTDIR", "EACCES"))) ?? []) {
-    ca.push((await readFile(join(folder, name)).then(decodeLeniently, unless("EISDIR"))) ?? "");
+    ca.push((await readFile(join(folder, name)).then(decodeText, unless("EISDIR"))) ?? "");
   }
   return new https.Agent({ ...options, secureContext: tls.createSecureContext({ ca: [...new Set(ca)] }) });
 }

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { parseEnv } from "node:util";
 import { CaskError, messageOf } from "../../core/errors.ts";
-import { readTextFile } from "../text-file.ts";
+import { readSecretFile } from "../text-file.ts";
 import { cannotStartYet, mayBeUnmounted } from "../transient-refusal.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -112,7 +112,7 @@ export class MinioVariables {
     const file = this.get(name);
     if (file === undefined) return undefined;
     try {
-      const text = readTextFile(existsSync(file) ? file : path.resolve(this.secretsFolder, file));
+      const text = readSecretFile(existsSync(file) ? file : path.resolve(this.secretsFolder, file));
       if (text.trim() === "") throw new Error(`${file} is empty`);
       return text;
     } catch (error) {

@@ -3,6 +3,7 @@ import https from "node:https";
 import { S3Client } from "@aws-sdk/client-s3";
 import { extendedEncodeURIComponent as encoded } from "@smithy/core/protocols";
 import type { Clock } from "../../core/async/clock.ts";
+import { retry } from "../../core/async/retry.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
 import { parseXml } from "../../s3/xml.ts";
@@ -129,18 +130,16 @@ export class SourceConnection {
     this.agent.destroy();
   }
 
-  private async repeating<T>(attempt: () => Promise<T>): Promise<T> {
-    for (let count = 1; ; count++) {
-      const { region } = this;
-      try {
-        return await attempt();
-      } catch (error) {
-        const maySucceed = error instanceof SourceError && (error.isTemporary || region !== this.region);
-        const maxCount = hasStatus(error, 429, 503) ? ATTEMPTS_IF_BUSY_COUNT : ATTEMPTS_COUNT;
-        if (!maySucceed || count >= maxCount) throw error;
-      }
-      await this.clock.sleep(PAUSE_MS * 2 ** (count - 1));
-    }
+  private repeating<T>(attempt: () => Promise<T>): Promise<T> {
+    let signedRegion = this.region;
+    const pauseMsAfter = (error: unknown, count: number) => {
+      const maySucceed = error instanceof SourceError && (error.isTemporary || signedRegion !== this.region);
+      const maxCount = hasStatus(error, 429, 503) ? ATTEMPTS_IF_BUSY_COUNT : ATTEMPTS_COUNT;
+      if (!maySucceed || count >= maxCount) throw error;
+      signedRegion = this.region;
+      return PAUSE_MS * 2 ** (count - 1);
+    };
+    return retry(attempt, { clock: this.clock, pauseMsAfter });
   }
 
   private async attempt(request: SourceRequest): Promise<IncomingMessage> {

@@ -1,8 +1,10 @@
 /** Reads MinIO's IAM export into the form that the takeover translates. */
 
+import { type UnzipFileInfo, unzipSync } from "fflate";
 import * as v from "valibot";
 import { messageOf } from "../../core/errors.ts";
 import { text } from "../../core/json.ts";
+import { MIB } from "../../core/limits.ts";
 import { statementsIn } from "../../iam/policy/statement-json.ts";
 import { BUILT_IN } from "../../iam/stored-policies.ts";
 import { openEnvelope } from "../../protocol/envelope.ts";
@@ -11,7 +13,6 @@ import { jsonParser, parser } from "../../takeover/problems.ts";
 import type { SourceConnection } from "./connection.ts";
 import { withSortedLists } from "./policies.ts";
 import { ADMIN_API } from "./server.ts";
-import { fileInZip } from "./zip.ts";
 
 const maybeText = v.nullish(text, "");
 const DOCUMENT = v.looseObject({});
@@ -35,14 +36,22 @@ export interface IamExport {
   readonly unreadableAccounts: ReadonlyMap<string, Error>;
 }
 
+const FILE_MAX_BYTES = 32 * MIB;
+
+function isNeeded({ name, originalSize }: UnzipFileInfo): boolean {
+  if (originalSize > FILE_MAX_BYTES) throw new Error(`a file in MinIO's export has more than ${FILE_MAX_BYTES} bytes`);
+  return /^iam-assets\/\w+\.json$/.test(name);
+}
+
 /** Rejects unless the export is complete. MinIO ends the archive early after an error, so every file must be there. */
 export async function readIamExport(connection: SourceConnection): Promise<IamExport> {
   const { body: archive } = await connection.read({ path: `${ADMIN_API}/export-iam` });
+  const files = unzipSync(archive, { filter: isNeeded });
   const read = <Schema extends v.GenericSchema>(file: string, schema: Schema) => {
-    const bytes = fileInZip(archive, `iam-assets/${file}.json`);
+    const bytes = files[`iam-assets/${file}.json`];
     if (!bytes) throw new Error(`MinIO's export lacks ${file}.json`);
     const parse = parser(schema);
-    return new Map(Object.entries(entriesIn(bytes)).map(([name, value]) => [name, parse(value)]));
+    return new Map(Object.entries(entriesIn(Buffer.from(bytes))).map(([name, value]) => [name, parse(value)]));
   };
 
   const documents = read("policies", DOCUMENT);
