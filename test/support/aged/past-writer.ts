@@ -5,7 +5,6 @@ import { recount } from "../../../src/metadata/store/changes.ts";
 import { withChecksum } from "../../../src/metadata/store/checksum.ts";
 import { stampAt } from "../../../src/metadata/store/events/stamps.ts";
 import { idAt } from "../../../src/metadata/store/order.ts";
-import { WITH_HISTORY } from "../../../src/metadata/store/schema.ts";
 import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
 import { GONE, LIVE, MARKER_SIZE } from "../../../src/metadata/store/stored-row.ts";
 import { encodeFooter } from "../../../src/replica/footer.ts";
@@ -60,7 +59,6 @@ export class PastWriter {
     this.db = db;
     this.segments = new SegmentAppender(dataFolder);
     this.seriesId = db.run("INSERT INTO series (name) VALUES (?)", SERIES).lastInsertRowid;
-    db.exec(WITH_HISTORY);
     this.createTriggers = dropAll(db, "trigger", "versions");
   }
 
