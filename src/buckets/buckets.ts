@@ -68,7 +68,7 @@ export class Buckets {
   private readonly metastore: MetadataStore;
   private readonly implicit: ImplicitBuckets;
   private readonly partTotals: PartTotals;
-  /** Without the lifecycle rules. Those may have a megabyte, and whoever goes through all buckets must not read them. */
+  /** Without the lifecycle rules, which may have a megabyte: whoever goes through all buckets must not read those. */
   private readonly stored: (bucket: string) => StoredSettings;
   private readonly storedLifecycle: (bucket: string) => Reading<{ settings: Partial<BucketSettings> }>;
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();

@@ -1,5 +1,5 @@
 import type { Environment } from "../config/config.ts";
-import { type Assignment, type EnvFile, loadEnvFile, SETTING, typedValueOf } from "../config/env-file.ts";
+import { type Assignment, type EnvFile, loadEnvFile, SECRET, SETTING, typedValueOf } from "../config/env-file.ts";
 import { budgetWarnings } from "../config/memory-setting.ts";
 import type { ResolvedSettings } from "../config/resolve.ts";
 import { CaskError } from "../core/errors.ts";
@@ -12,6 +12,9 @@ const QUOTED =
   '"docker run --env-file" keeps the quotes in the value. For that command, remove them. Compose and systemd read them correctly';
 
 const EXPORTED = "systemd and Docker don't read a line with export. For them, remove that word";
+
+/** The manual lets a shell read the file, for commands that need the credentials of the backup. */
+const ENDS_A_WORD = /[\s;&|<>()]/;
 
 /** Node.js and the libraries of a node read these. */
 const RUNTIME_VARIABLES = /^(NODE_|UV_|PG|TZ$)/;
@@ -81,6 +84,9 @@ function lineWarnings({ assignments }: EnvFile): string[] {
       if (text.startsWith("export")) warnings.push(EXPORTED);
       // The options of CASK_BACKUP need quotes for a shell, and a node refuses to start if Docker has kept them.
       if (typedValueOf(assignment) !== value && name !== "CASK_BACKUP") warnings.push(QUOTED);
+      const isForCommands = SECRET.test(name) || name === "CASK_BACKUP";
+      if (isForCommands && typedValueOf(assignment) === value && ENDS_A_WORD.test(value))
+        warnings.push(`a shell that reads this file would get another ${name}. Put 'single quotes' around the value`);
       if (assignments.slice(0, i).some((each) => each.name === name)) warnings.push(`${name} replaces an earlier line`);
     }
     return warnings.map((warning) => `line ${lineNumber}: ${warning}`);

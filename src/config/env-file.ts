@@ -10,7 +10,7 @@ import { decodeText, notUtf8 } from "../core/text.ts";
 
 /** The settings of a node or a server, and the credentials of its backup. */
 export const SETTING = /^(CASK|MINIO|AWS)_/;
-const SECRET = /^(CASK|MINIO|AWS)_(\w*(PASSWORD|SECRET|KEY|TOKEN)\w*|INDEX|WEBHOOKS)$/;
+export const SECRET = /^(CASK|MINIO|AWS)_(\w*(PASSWORD|SECRET|KEY|TOKEN)\w*|INDEX|WEBHOOKS)$/;
 const COMMENT = /^\s*([#;]|$)/;
 
 export interface Assignment {

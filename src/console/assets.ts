@@ -20,7 +20,9 @@ const LIBRARY = [
   ...["cask", "node-requests", "sha1", "upload", "upload-in-parts", "verified-download", "watch"].map(
     (name) => `./client/${name}`,
   ),
-  ...["body-pieces", "errors", "format", "async/clock", "async/concurrently"].map((name) => `./core/${name}`),
+  ...["body-pieces", "errors", "format", "async/clock", "async/concurrently", "async/retry"].map(
+    (name) => `./core/${name}`,
+  ),
   ...["legacy", "utils", "_md", "_u64"].map((name) => `@noble/hashes/${name}`),
 ];
 

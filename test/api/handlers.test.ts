@@ -34,6 +34,7 @@ function response() {
   };
   const res: ServerResponse = stub(
     Object.assign(new EventEmitter(), {
+      req: {},
       write,
       end: write,
       setTimeout: jest.fn(),

@@ -123,15 +123,15 @@ test("a change of settings or the deletion of a bucket takes effect as a whole o
   await expect(buckets.set("X", {})).rejects.toMatchObject({ code: "BAD_REQUEST" });
 });
 
-test("the settings of 10,000 buckets stay in memory", async () => {
+test("the settings of 10,000 buckets stay in memory, but not those of any number", async () => {
   const metastore = await openMetadataStore(":memory:");
-  metastore.records.get = () => ({ state: "absent" }); // saves 150,000 queries
+  metastore.records.get = () => ({ state: "absent" }); // saves the queries
   const buckets = new Buckets(metastore);
   const first = buckets.rule("0");
   const second = buckets.rule("1");
   for (let i = 2; i < 10_000; i++) buckets.rule(`${i}`);
   expect(buckets.rule("0")).toBe(first);
-  buckets.rule("one more");
+  for (let i = 10_000; i < 100_000; i++) buckets.rule(`${i}`);
   expect(buckets.rule("1")).not.toBe(second);
 });
 

@@ -62,9 +62,8 @@ test("calls a plain node without keys open, and refuses one with only a root pas
 test.each([
   ["CASK_MEMORY=2M", "Check the unit"],
   ["CASK_MEMORY=900T", "may be killed"],
-  ["CASK_BACKUP=/backup every=5min", "Put quotes around"],
+  ["CASK_BACKUP=/backup every=5min", "would get another CASK_BACKUP."],
   ["CASK_BACKUP=/backup\nevery=5m", "the backup ignores it"],
-  ["AWS_SECRET_ACCESS_KEY=abc#def", "read AWS_SECRET_ACCESS_KEY differently"],
   ["CASK_BACKUP_PASSWORD=two words", "would get another CASK_BACKUP_PASSWORD"],
   ["AWS_SECRET_ACCESS_KEY=a;b&c", "would get another AWS_SECRET_ACCESS_KEY"],
   ["NOTIFY_SOCKET=/unused", "Type=exec"],
@@ -74,6 +73,10 @@ test.each([
   ],
 ])("warns of %j", async (content, warning) => {
   expect(await check(content)).toContain(warning);
+});
+
+test("refuses a secret that would end at #", async () => {
+  await expect(check("AWS_SECRET_ACCESS_KEY=abc#def")).rejects.toThrow("AWS_SECRET_ACCESS_KEY would end at #");
 });
 
 test("prints a refused URL without its secret", async () => {

@@ -93,7 +93,7 @@ describe("drain", () => {
 
   test("says every ten seconds what it waits for, if that has changed", async () => {
     const polls = ["a", "a", "b", "c"].flatMap((text) => Array.from({ length: 10 }, () => statusOf({ text })));
-    const done = { state: "done" };
+    const done = { state: "done", text: "can be shut down" };
     const { cask, terminal, notes } = setUp([{ ...draining, text: "0 of 3" }, ...polls, statusOf(done), done]);
     await drain(cask, terminal, { wait: true });
     expect(notes).toEqual(["0 of 3", "a", "b", "c"]);

@@ -15,7 +15,8 @@ test("at a user's limit, a new account replaces only an expired one", async () =
   }));
   const storedKeys = {
     current: async () => [ann, ...accounts],
-    list: async () => [],
+    currentNamed: async () => ann,
+    configuredKey: () => undefined,
     add: async () => ({}),
     remove: jest.fn(),
   };

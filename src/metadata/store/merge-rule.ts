@@ -1,7 +1,7 @@
 /**
  * Decides between two copies of the same row. All nodes must reach the same result in whatever order the copies arrive,
- * and that includes nodes of the last release, so these rules are part of the protocol. The functions here are pure, and
- * `merge.ts` carries out their results. Which of an object's different rows is current is decided by `order.ts`.
+ * and that includes nodes of the last release, so these rules are part of the protocol. The functions here are pure,
+ * and `merge.ts` carries out their results. Which of an object's different rows is current is decided by `order.ts`.
  */
 
 import type { VersionRecord, VersionState } from "../../peer/replication-protocol.ts";

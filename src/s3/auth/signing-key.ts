@@ -2,7 +2,7 @@ import { createHmac, createSecretKey } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import { KIB, MIB } from "../../core/limits.ts";
 
-const CACHE_MAX_BYTES = MIB;
+const CACHE_MAX_BYTES = 1.25 * MIB;
 const KEY_BYTES = KIB;
 
 /** Returns the signature of a text in hexadecimal. */

@@ -10,7 +10,7 @@ function setUp() {
   const recent = new LookupCache();
   let reads = 0;
   const table = {
-    find: () => ({ id: String(++reads), publication, details: { parts: [] } }) as unknown as ObjectVersion,
+    find: () => ({ id: String(++reads), name: "a", publication, details: { parts: [] } }) as unknown as ObjectVersion,
   };
   return { recent, find: (bucket = "docs", name = "a") => recent.find(table, bucket, name)?.id };
 }
@@ -38,13 +38,15 @@ test.each(["resolve", "reject"] as const)("remembers nothing from before or duri
 });
 
 test.each([
-  [99, 2_000],
-  [100, 1_000],
-  [200, 666],
-])("remembers objects with %i parts up to a number of %i", (parts, count) => {
+  [0, 0, 2_048],
+  [100, 0, 232],
+  [10_000, 0, 2],
+  [0, 1_024, 1_024],
+])("remembers objects with %i parts and %i characters of metadata up to a number of %i", (parts, chars, count) => {
   const recent = new LookupCache();
-  const details = { parts: Array(parts) };
-  const find = (name: number) => recent.find({ find: () => stub({ details, publication }) }, "docs", `${name}`);
+  const details = { parts: Array(parts), metadata: { "": "m".repeat(chars) } };
+  const table = { find: () => stub<ObjectVersion>({ name: "", details, publication }) };
+  const find = (name: number) => recent.find(table, "docs", `${name}`);
   const [first, second] = Array.from({ length: count + ADMIT_ONE_IN }, (_, i) => find(i));
   expect(find(1) === second).toBe(true);
   expect(find(0) === first).toBe(false);
@@ -54,7 +56,7 @@ test.each([
 
 test("a full cache soon admits a key that is read often", () => {
   const { find } = setUp();
-  for (let i = 0; i < 2_000; i++) find("docs", `${i}`);
+  for (let i = 0; i < 2_044; i++) find("docs", `${i}`);
   const reads = Array.from({ length: 100 }, () => find("docs", "popular"));
   expect(new Set(reads).size).toBe(ADMIT_ONE_IN);
 });

@@ -123,6 +123,7 @@ function runListings(bucket: string): void {
   table.uploads(bucket);
   table.unfinishedBytes(bucket, "");
   table.claimNames();
+  table.recordPageEnd("a", "b");
   table.buckets();
   table.countEvents(bucket, {}, 9);
   table.lastEvent(bucket, "own", 9);
