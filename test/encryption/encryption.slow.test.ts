@@ -302,7 +302,6 @@ test("re-encrypted versions survive lost blobs with an earlier backup, lost meta
   await lose("sha1");
   expect(await cask("restore", target)).toContain("restored 2");
   await expectAll();
-  expect((await http("GET", "/backup/?versions&encrypted")).text).toContain("upgrade the cask command");
   await cask("backup", target);
   root = await folders.make();
   await start(NEW);

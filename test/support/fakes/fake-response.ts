@@ -4,6 +4,7 @@ import { EventEmitter } from "node:events";
 export class FakeResponse extends EventEmitter {
   readonly headers: Record<string, unknown> = {};
   readonly chunks: string[] = [];
+  readonly req = {};
   statusCode = 200;
   headersSent = false;
   writableFinished = false;

@@ -99,6 +99,7 @@ export async function completeFile(run: NodeRun, { id, name, parts, expected }: 
   const { objects, multipart, clock } = run;
   const context = { objects, multipart, clock, access: { may: () => true }, readTimeoutMs: 60_000, hosts: [] };
   const response = {
+    req: http,
     writeHead: () => response,
     end: () => response,
     setHeader: () => response,
