@@ -105,7 +105,7 @@ function replacedMember({ uuid, base_url }: MemberStatus): Notice {
 function tooOldMember({ uuid, base_url, version }: MemberStatus): Notice {
   const name = hasName(uuid) ? `${uuid} at ${base_url}` : base_url;
   const summary = `${name} was last seen with cask ${version}, which is too old for this cluster, so it counts as down.`;
-  const remedy = `${UPGRADE_ADVICE}. If it will never return, remove it: "cask remove ${uuid}".`;
+  const remedy = `${UPGRADE_ADVICE}. If it will never return, remove it: "cask remove ${quoted(uuid)}".`;
   return notice("bad", "node_down", summary, remedy);
 }
 
