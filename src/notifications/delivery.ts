@@ -1,5 +1,7 @@
 import { Succession } from "../cluster/succession.ts";
 import { messageOf } from "../core/errors.ts";
+import { KIB } from "../core/limits.ts";
+import { memorySizes } from "../core/memory/budget.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import { type EventRule, matches, type ObjectEvent } from "../metadata/store/events/event.ts";
 import { cursorAfter } from "../metadata/store/events/pages.ts";
@@ -18,6 +20,11 @@ const STALLED_MS = 30_000;
 
 /** The most events per queue that are held in memory. */
 const PAGE_COUNT = 250;
+
+/** While the pages of all queues fill their memory, further ones have this many events. */
+export const SHORT_PAGE_COUNT = 4;
+
+const EVENT_BYTES = 2 * KIB;
 
 /** The sender saves its cursor at this interval, and the other nodes look at it while there is a backlog. */
 const TICK_MS = 1_000;
@@ -62,6 +69,25 @@ export function queuedAtMs({ timeMs }: ObjectEvent, { replay }: Span): number {
   return replay?.askedMs ?? timeMs;
 }
 
+/** Counts the events that all queues of a node hold. A queue keeps its page for as long as its target fails. */
+export interface HeldEvents {
+  count: number;
+}
+
+/** A queue without its rules. Those of all queues may not fit into memory, so no function keeps them while it waits. */
+type Position = Omit<Queue, "spans">;
+
+/** A page, with the rule that wants each of its events. */
+interface Work {
+  readonly position: Position;
+  readonly page: SettledPage;
+  readonly spans: ReadonlyMap<ObjectEvent, Span | undefined>;
+}
+
+function withoutRules({ spans: _spans, ...position }: Queue): Position {
+  return position;
+}
+
 /**
  * The loop for one queue. It runs on every node, and sends on one.
  *
@@ -78,6 +104,7 @@ export class Delivery {
   problem: string | null = null;
   private readonly options: DeliveryOptions;
   private readonly name: QueueName;
+  private readonly held: HeldEvents;
   private readonly succession: Succession;
   private readonly stopping = new AbortController();
   private batch: Batch | undefined;
@@ -88,9 +115,10 @@ export class Delivery {
   private savedMs = Number.NEGATIVE_INFINITY;
   private expiredCount = 0;
 
-  constructor(options: DeliveryOptions, name: QueueName) {
+  constructor(options: DeliveryOptions, name: QueueName, held: HeldEvents) {
     this.options = options;
     this.name = name;
+    this.held = held;
     this.succession = new Succession(options.clock, STALLED_MS);
   }
 
@@ -101,10 +129,16 @@ export class Delivery {
     return saved && { ...saved, cursor: table.joinCursors(saved.cursor, this.cursor) };
   }
 
+  private position(): Position | undefined {
+    const queue = this.queue();
+    return queue && withoutRules(queue);
+  }
+
   /** Resolves after `stop`, when the cursor is saved. */
   async run(): Promise<void> {
     while (!this.stopping.signal.aborted) {
       try {
+        await this.save();
         await this.step();
       } catch (error) {
         this.report(error);
@@ -119,28 +153,50 @@ export class Delivery {
     this.batch?.stop();
   }
 
-  private async step(): Promise<void> {
-    const { metastore, reader, view, clock, pageCount = PAGE_COUNT } = this.options;
-    await this.save();
-    const before = this.queue();
-    const begunMs = clock.nowMs();
-    if (!before) return this.pause(TICK_MS);
-    if (!this.hasWork(before)) return this.rest(before);
-    if (!this.isSender(before)) return this.pause(TICK_MS);
-    const page = await reader.page(before.bucket, before.cursor, pageCount);
-    // A rule may have been added through another node just before one of these events. With the rules from before the
-    // page's read barrier, this node would find that nobody wants the event, and pass it for good. So it reads the
-    // queue again.
+  private step(): Promise<void> {
     const queue = this.queue();
-    if (!queue || queue.sender !== before.sender || this.stopping.signal.aborted) return;
-    if (queue.sender !== view().self) {
-      await metastore.write("saveProgress", "sent", this.name, { cursor: queue.cursor, sender: view().self });
-      this.failure = undefined;
+    if (!queue) return this.pause(TICK_MS);
+    if (!this.hasWork(queue)) return this.rest(queue);
+    if (!this.isSender(queue)) return this.pause(TICK_MS);
+    return this.sendNextPage(withoutRules(queue));
+  }
+
+  private async sendNextPage(before: Position): Promise<void> {
+    const { metastore, reader, view, clock, pageCount = PAGE_COUNT } = this.options;
+    const begunMs = clock.nowMs();
+    const isCrowded = this.held.count * EVENT_BYTES >= memorySizes().recordCacheBytes;
+    let heldCount = isCrowded ? Math.min(pageCount, SHORT_PAGE_COUNT) : pageCount;
+    let idleMs = 0;
+    this.held.count += heldCount;
+    try {
+      const page = await reader.page(before.bucket, before.cursor, heldCount);
+      this.held.count -= heldCount - page.events.length;
+      heldCount = page.events.length;
+      const work = this.workOn(page);
+      if (!work || work.position.sender !== before.sender || this.stopping.signal.aborted) return;
+      const { cursor, sender } = work.position;
+      if (sender !== view().self) {
+        await metastore.write("saveProgress", "sent", this.name, { cursor, sender: view().self });
+        this.failure = undefined;
+      }
+      this.problem = null;
+      await this.send(work);
+      if (!page.hasMore) idleMs = page.isHeldBack ? TICK_MS : begunMs + PACE_MS - clock.nowMs();
+    } finally {
+      this.held.count -= heldCount;
     }
-    this.problem = null;
-    await this.send(queue, page);
-    const idleMs = page.isHeldBack ? TICK_MS : begunMs + PACE_MS - clock.nowMs();
-    await this.pause(page.hasMore ? 0 : idleMs);
+    return this.pause(idleMs);
+  }
+
+  /**
+   * A rule may have been added through another node just before one of the events. With the rules from before the page's
+   * read barrier, this node would find that nobody wants the event, and pass it for good. So it reads the queue again.
+   */
+  private workOn(page: SettledPage): Work | undefined {
+    const queue = this.queue();
+    if (!queue) return undefined;
+    const spanOf = spanFinder(this.options.metastore, queue);
+    return { position: withoutRules(queue), page, spans: new Map(page.events.map((event) => [event, spanOf(event)])) };
   }
 
   /**
@@ -161,24 +217,24 @@ export class Delivery {
     return spans.some(({ until }) => !until) && reader.hasEventsAfter(bucket, cursor);
   }
 
-  private async rest({ source, bucket, spans }: Queue): Promise<void> {
+  private rest({ source, bucket, spans }: Queue): Promise<void> {
     const { metastore, replicator, reader } = this.options;
     this.succession.noteIdle();
     if (this.isSaved) this.problem = null;
     const stable = spans.every(({ until }) => until) && replicator.stable();
-    if (stable && metastore.table.areRulesSpent(source, stable)) await metastore.write("endSpentRules", source, stable);
-    else await reader.changeSignal.next(bucket, this.isSaved ? IDLE_MS : TICK_MS, this.stopping.signal);
+    if (stable && metastore.table.areRulesSpent(source, stable))
+      return metastore.write("endSpentRules", source, stable);
+    return reader.changeSignal.next(bucket, this.isSaved ? IDLE_MS : TICK_MS, this.stopping.signal);
   }
 
   /**
    * Sends one page, and saves its progress at most once a second, because a page takes as long as its target fails. It
    * stops early if another node has become the sender.
    */
-  private async send(queue: Queue, { events, cursor }: SettledPage): Promise<void> {
+  private async send({ position, page: { events, cursor }, spans }: Work): Promise<void> {
     const { metastore, clock, view } = this.options;
-    const spanOf = spanFinder(metastore, queue);
-    let passed = metastore.table.expanded(queue.cursor);
-    const wanting = (event: ObjectEvent) => (hasStamp(passed, event.stamp) ? undefined : spanOf(event));
+    let passed = metastore.table.expanded(position.cursor);
+    const wanting = (event: ObjectEvent) => (hasStamp(passed, event.stamp) ? undefined : spans.get(event));
     const batch = new Batch({
       events,
       clock,
@@ -193,7 +249,7 @@ export class Delivery {
     // one.
     const note = () => {
       const { doneCount, failure } = batch;
-      const reached = doneCount === events.length ? cursor : cursorAfter(queue.cursor, events.slice(0, doneCount));
+      const reached = doneCount === events.length ? cursor : cursorAfter(position.cursor, events.slice(0, doneCount));
       this.note(reached, failure);
     };
     try {
@@ -203,7 +259,7 @@ export class Delivery {
         // A slow target is no reason to be replaced, so a sender without failures shows that it is alive.
         if (!batch.failure && clock.nowMs() >= this.savedMs + HEARTBEAT_MS) this.isSaved = false;
         await this.save();
-        const now = this.queue();
+        const now = this.position();
         if (now?.sender !== view().self || this.stopping.signal.aborted) break;
         passed = metastore.table.expanded(now.cursor); // an operator may have skipped events
         await tick();

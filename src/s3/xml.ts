@@ -115,6 +115,9 @@ const STEP_CHARS = 8_192;
 /** The parser needs up to 60 bytes for each character that it gets at once. */
 export const ELEMENT_MAX_CHARS = 256 * KIB;
 
+/** No document has nearly so many kinds of children, and each kind takes far more memory than its text. */
+const CHILD_NAMES_MAX_COUNT = 100;
+
 /** Like `parseXml`, for a document of any length. Each child of its root may have ELEMENT_MAX_CHARS. */
 export async function parseLongXml(given: string, root: string): Promise<ReturnType<typeof parseXml>> {
   if (given.length <= STEP_CHARS) return parseXml(given, root);
@@ -125,6 +128,7 @@ export async function parseLongXml(given: string, root: string): Promise<ReturnT
       const known = occurrences.get(name) ?? [];
       for (const each of Array.isArray(value) ? value : [value]) known.push(each);
       occurrences.set(name, known);
+      if (occurrences.size > CHILD_NAMES_MAX_COUNT) throw malformed();
     }
   };
   for (const step of steps) {

@@ -1,6 +1,7 @@
 import type { ChangeEvent, ChangesAnswer } from "../../client/watch.ts";
 import { CaskError } from "../../core/errors.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
+import { holdPage } from "../../http/transfer/request-memory.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { etagOf } from "../../metadata/object-version.ts";
@@ -27,6 +28,7 @@ export async function answerFeed({ context, req, res }: ObjectExchange, bucket: 
     limit: numberIn(query, "limit", 1, FEED_PAGE_MAX_COUNT) ?? FEED_PAGE_MAX_COUNT,
     waitMs: 1_000 * (numberIn(query, "wait", 0, WAIT_MAX_SECONDS) ?? 0),
     signal: closeSignal(res),
+    hold: (count: number) => holdPage(req, count),
   };
   const from = query.get("cursor") ?? "now";
   const fromMs = /^\d{4}-\d\d-\d\d/.test(from) ? parseDate(from) : Number.NaN;

@@ -3,8 +3,11 @@ import { WAIT_MAX_MS } from "../async/request-limit.ts";
 import { CaskError } from "../errors.ts";
 import { InFlight } from "./in-flight.ts";
 
-/** A client may take this long to send its request or to read its response, even if others wait for its memory. */
+/** A client may pause its request for this long, or take this long to read its response, even if others wait. */
 export const GRACE_MS = 2_000;
+
+/** The same for a client that keeps sending. It is short enough for those that wait to get their turn. */
+export const SENDING_GRACE_MS = WAIT_MAX_MS / 2;
 
 /** While requests wait, they look this often for holders whose grace has ended. */
 export const LOOK_EVERY_MS = 250;
@@ -14,6 +17,8 @@ export interface Claim {
   readonly bytes: number;
   /** Whether the request can't go on until its client sends or reads more. */
   waitsForClient(): boolean;
+  /** When the client last sent a part of its body. */
+  lastSentMs?(): number | undefined;
   /** Ends the request, because its client is too slow. Its memory counts as free at once. */
   cancel(): void;
 }
@@ -114,8 +119,8 @@ export class Allowance {
 
   /** Begins with the largest holders, so that as few clients as possible lose their request. */
   private cancelSlow(): void {
-    const graceEndedMs = this.options.clock.nowMs() - GRACE_MS;
-    const slow = this.holders.items().filter(({ claim, sinceMs }) => sinceMs <= graceEndedMs && claim.waitsForClient());
+    const nowMs = this.options.clock.nowMs();
+    const slow = this.holders.items().filter((holder) => graceEndOf(holder) <= nowMs && holder.claim.waitsForClient());
     slow.sort((a, b) => b.claim.bytes - a.claim.bytes);
     for (const { claim, release } of slow) {
       if (!this.isUsedUp() && this.waiters.length === 0) return;
@@ -155,6 +160,10 @@ export class Allowance {
       this.watch();
     });
   }
+}
+
+function graceEndOf({ claim, sinceMs }: Holder): number {
+  return Math.min((claim.lastSentMs?.() ?? sinceMs) + GRACE_MS, sinceMs + SENDING_GRACE_MS);
 }
 
 export function noMemory(): CaskError {

@@ -11,6 +11,7 @@ import type { Logger } from "../../core/log.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { FastPath, type FastPathOptions } from "../transfer/fast-path.ts";
 import { discardUnreadBody } from "../transfer/read-body.ts";
+import { joinTinyChunks } from "../transfer/tiny-chunks.ts";
 import { Acceptors } from "./acceptors.ts";
 import { type Connection, Connections } from "./connections.ts";
 import { PipelinedRequests } from "./pipelining.ts";
@@ -83,6 +84,7 @@ export class HttpServer {
     const handler: RequestListener = (request, response) => {
       request.url = originForm(request.url as string);
       if ("encrypted" in request.socket && !turns.hasWaiting(request.socket)) keepParsing(request.socket);
+      joinTinyChunks(request, options.clock);
       discardUnreadBody(request, response);
       this.fastPath?.begun(request, response);
       turns.handle(request, response);

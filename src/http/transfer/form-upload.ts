@@ -26,8 +26,11 @@ const FORM_HEAD_MAX_BYTES = 4_096;
 
 const FIELDS_MAX_BYTES = MIB;
 
-/** A policy, a session token and an object's headers fit into this. Longer fields wait for memory of their own. */
-const USUAL_FIELDS_BYTES = 16 * KIB;
+/**
+ * A policy, a session token and an object's headers fit into this. So much is covered by the charge for a connection:
+ * if such forms had to wait, strangers could keep all of them out. Longer fields wait for memory of their own.
+ */
+const USUAL_FIELDS_BYTES = 8 * KIB;
 
 /** Text outside of Latin-1 takes two bytes for each character. */
 const LONG_FIELDS_BYTES = 2 * FIELDS_MAX_BYTES;
@@ -74,7 +77,6 @@ export async function readForm(req: IncomingMessage, options: ReadOptions): Prom
   };
   const reading = new AbortController();
   const cancel = (error: CaskError) => reading.abort(error);
-  const releaseUsual = await holdMemory(req, "upload", USUAL_FIELDS_BYTES, cancel);
   let hasFile = false;
   // The signature is among the fields, so anybody can send them. The parser reports a long field only at its end, so
   // the bytes are counted before it gets them.
@@ -90,14 +92,11 @@ export async function readForm(req: IncomingMessage, options: ReadOptions): Prom
       if (sizeBytes > FIELDS_MAX_BYTES) {
         throw new CaskError("BAD_REQUEST", `the fields before the file have more than ${FIELDS_MAX_BYTES} bytes`);
       }
-      if (!wasUsual) continue;
-      releaseUsual?.();
-      await holdMemory(req, "body", LONG_FIELDS_BYTES, cancel);
+      if (wasUsual) await holdMemory(req, "body", LONG_FIELDS_BYTES, { cancel });
     }
   }
   const { chunks, complete, ...file } = await streamedFile(req.headers, limited(), note);
   hasFile = true;
-  releaseUsual?.(); // the charge for the file's transfer covers them
   const upload = { sizeBytes: undefined, expected: undefined, chunks: inBuffers(chunks), complete };
   return { fields, upload, ...file };
 }

@@ -66,19 +66,63 @@ async function readCharged(
   maxBytes: number,
   options: ReadOptions,
 ): Promise<Buffer> {
-  const chunks: Buffer[] = [];
   let receiving: Receiving | undefined;
+  let lastSentMs: number | undefined;
   const expectedBytes = Math.min(contentLength(req) ?? maxBytes, maxBytes);
-  const holding = holdMemory(req, use, expectedBytes, (error) => receiving?.cancel(error));
+  const holding = holdMemory(req, use, expectedBytes, {
+    cancel: (error) => receiving?.cancel(error),
+    lastSentMs: () => lastSentMs,
+  });
   if (holding) await holding;
-  receiving = receive(req, maxBytes, options, (chunk) => void chunks.push(chunk));
+  const body = new JoinedChunks(expectedBytes);
+  receiving = receive(req, maxBytes, options, (chunk) => {
+    body.add(chunk);
+    lastSentMs = options.clock.nowMs();
+  });
   try {
     await receiving.done;
   } catch (error) {
-    for (const chunk of chunks) freeAlone(chunk);
+    body.free();
     throw error;
   }
-  return joined(chunks);
+  return body.bytes();
+}
+
+/** Holds a body in one buffer, however many chunks it has. A body of one chunk is not copied. */
+class JoinedChunks {
+  private readonly maxBytes: number;
+  private memory: Buffer | undefined;
+  private length = 0;
+
+  constructor(maxBytes: number) {
+    this.maxBytes = maxBytes;
+  }
+
+  add(chunk: Buffer): void {
+    const { memory, length } = this;
+    this.length += chunk.length;
+    if (!memory) this.memory = chunk;
+    else if (this.length <= memory.length) moveInto(memory, length, chunk);
+    else {
+      this.memory = Buffer.allocUnsafeSlow(this.maxBytes);
+      moveInto(this.memory, 0, memory);
+      moveInto(this.memory, length, chunk);
+    }
+  }
+
+  bytes(): Buffer {
+    const { memory = Buffer.alloc(0), length } = this;
+    return memory.length === length ? memory : memory.subarray(0, length);
+  }
+
+  free(): void {
+    if (this.memory) freeAlone(this.memory);
+  }
+}
+
+function moveInto(target: Buffer, position: number, chunk: Buffer): void {
+  chunk.copy(target, position);
+  freeAlone(chunk);
 }
 
 /**
@@ -161,13 +205,6 @@ export function discardUnreadBody(req: IncomingMessage, res: ServerResponse): vo
     // Node.js takes the body over unless somebody has asked for more of it.
     while (req.read() !== null);
   });
-}
-
-function joined(parts: readonly Buffer[]): Buffer {
-  if (parts.length === 1) return parts[0] as Buffer;
-  const whole = Buffer.concat(parts);
-  for (const part of parts) freeAlone(part);
-  return whole;
 }
 
 /**

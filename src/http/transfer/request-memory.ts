@@ -79,6 +79,14 @@ function isContainerShort(): boolean {
   return measured.isShort;
 }
 
+/** The reading of a body, for which memory is claimed. */
+export interface BodyReading {
+  /** Called if the client sends too slowly. */
+  cancel(error: CaskError): void;
+  /** When a chunk last arrived, if one has since the claim was granted. */
+  lastSentMs?(): number | undefined;
+}
+
 const ACCOUNT = Symbol("account");
 
 type Request = IncomingMessage & { [ACCOUNT]?: Account };
@@ -104,14 +112,15 @@ class Account {
   }
 
   /** Resolves with the function that releases the memory early. */
-  async hold(use: Use, bytes: number, cancelReading?: (error: CaskError) => void): Promise<Release> {
+  async hold(use: Use, bytes: number, reading?: BodyReading): Promise<Release> {
     const { req, res } = this;
     if (res.closed) throw new CaskError("BAD_REQUEST", "the client closed the connection");
-    const isReading = () => cancelReading !== undefined && !req.complete;
+    const isReading = () => reading !== undefined && !req.complete;
     const claim: Claim = {
       bytes,
-      waitsForClient: () => res.headersSent || isReading(),
-      cancel: () => (res.headersSent ? res.destroy() : cancelReading?.(tooSlow())),
+      waitsForClient: () => (res.headersSent ? res.writableLength > 0 : isReading()),
+      lastSentMs: () => reading?.lastSentMs?.(),
+      cancel: () => (res.headersSent ? res.destroy() : reading?.cancel(tooSlow())),
     };
     const allowance = allowanceFor(this.senderOf(), use);
     if (isEstimate(use)) this.workAllowance = allowance;
@@ -119,7 +128,7 @@ class Account {
     if (taken) return this.track(taken);
     const { granted, leave } = allowance.wait(claim, unreadBytesOf(req));
     res.once("close", leave);
-    return this.track(await granted);
+    return this.track(await granted.finally(() => res.off("close", leave)));
   }
 
   /**
@@ -198,15 +207,15 @@ export function noteWork(req: Request, work: Promise<unknown>): void {
 
 /**
  * Waits for memory, and rejects with OVERLOADED if there is none in time. Returns undefined if the claim is free. A
- * caller that goes on to read the body passes `cancelReading`, which is called if the client sends it too slowly.
+ * caller that goes on to read the body passes `reading`.
  */
 export function holdMemory(
   req: Request,
   use: Exclude<Use, "response">,
   bytes: number,
-  cancelReading?: (error: CaskError) => void,
+  reading?: BodyReading,
 ): Promise<Release> | undefined {
-  return bytes <= USES[use].freeBytes ? undefined : req[ACCOUNT]?.hold(use, bytes, cancelReading);
+  return bytes <= USES[use].freeBytes ? undefined : req[ACCOUNT]?.hold(use, bytes, reading);
 }
 
 /** Must be awaited before a listing with up to so many rows is read. */

@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
+import { holdPage, releaseMemory } from "../../http/transfer/request-memory.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { type EventFilter, matches, type ObjectEvent } from "../../metadata/store/events/event.ts";
 import { recordOf } from "../../notifications/record.ts";
@@ -21,7 +22,7 @@ const OF_BUCKETS = /^s3:Bucket(Created|Removed):\*$/;
 /** The most events buffered for one listener. */
 const PAGE_COUNT = 100;
 
-/** A client that reconnects misses events, so a partitioned node retries for a while before it disconnects. */
+/** A client that reconnects misses events, so a partitioned or busy node retries for a while before it disconnects. */
 const RETRY_MS = 1_000;
 const RETRIES_MAX_COUNT = 30;
 
@@ -53,10 +54,13 @@ export const listen: Answer = async (exchange) => {
     "x-accel-buffering": "no",
   });
   response.flushHeaders();
-  const query = { limit: PAGE_COUNT, waitMs, signal, select, authorize: () => watcher.authorize() };
-  for (let failedCount = 0; !signal.aborted && !feed.isStopped; ) {
+  const hold = (count: number) => holdPage(request.http, count);
+  const query = { limit: PAGE_COUNT, waitMs, signal, select, hold, authorize: () => watcher.authorize() };
+  let failedCount = 0;
+  const sendPage = async () => {
     const page = await feed.next(cursor, query).catch((error: unknown) => {
-      if (!hasCode(error, "DONT_KNOW") || ++failedCount > RETRIES_MAX_COUNT) throw error;
+      if (!(hasCode(error, "DONT_KNOW") || hasCode(error, "OVERLOADED")) || ++failedCount > RETRIES_MAX_COUNT)
+        throw error;
       watcher.authorize();
       return context.clock.sleep(RETRY_MS, signal).catch(() => undefined);
     });
@@ -65,7 +69,9 @@ export const listen: Answer = async (exchange) => {
       failedCount = 0;
     }
     await write(exchange, page?.events.map(lineOf).join("") || PING, signal);
-  }
+    releaseMemory(request.http);
+  };
+  while (!signal.aborted && !feed.isStopped) await sendPage();
   response.end();
 };
 

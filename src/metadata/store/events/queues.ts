@@ -10,7 +10,7 @@ import { collection, json } from "../../collection.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { putRecord, remove } from "../changes.ts";
 import { after } from "../lists.ts";
-import { encodeRecord, readRecord, recordEntries } from "../record-rows.ts";
+import { encodeRecord, readRecord, recordEntries, recordPageEnd } from "../record-rows.ts";
 import { REGISTERS, setNote } from "../registers.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { areCovered, expanded, versionVector } from "../version-vectors.ts";
@@ -71,7 +71,15 @@ export function bucketOf(source: string): string {
 }
 
 export function eventSources(db: SqliteFile): string[] {
-  return [...new Set(recordEntries(db, RULES, after(RULES)).map(({ name }) => name.slice(RULES.length)))];
+  const sources = new Set<string>();
+  const end = after(RULES) as string;
+  // The rules of all buckets may not fit into memory.
+  for (let from = RULES; from !== end; ) {
+    const pageEnd = recordPageEnd(db, from, end);
+    for (const { name } of recordEntries(db, from, pageEnd)) sources.add(name.slice(RULES.length));
+    from = pageEnd;
+  }
+  return [...sources];
 }
 
 /** The rules that apply to the next change. Empty if they are corrupt, which `queuesOf` reports. */
