@@ -378,8 +378,8 @@ export class Buckets {
   }
 
   /**
-   * Stores the restrictions of outlived deletions as ordinary settings. Nodes of older releases know only those, and so
-   * does a node that is behind and asks a peer. The caller must have every acknowledged change.
+   * Stores the restrictions of outlived deletions as ordinary settings. A node that is behind and asks a peer knows
+   * only those. The caller must have every acknowledged change.
    */
   async takeOverOutlived(): Promise<void> {
     for (const bucket of this.deleted.outlivedNames()) {

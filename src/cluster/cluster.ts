@@ -20,7 +20,7 @@ import {
   Membership,
   type MembershipChange,
 } from "./membership.ts";
-import { OtherClusters } from "./other-cluster.ts";
+import { isSeedOf, OtherClusters } from "./other-cluster.ts";
 import { Placements } from "./placements.ts";
 
 /**
@@ -353,13 +353,17 @@ export class Cluster {
    * version. It stays a member, because it may hold the only replica of a blob or the latest version of an object: so
    * it counts in quorums and for 404s, as in a network partition.
    *
-   * No handshake can show which cluster a stranger belongs to. A node with data therefore only names it in the status.
-   * An empty node counts it, since it may have replaced a machine of that cluster, but is not bound to it yet.
+   * No handshake can show which cluster a stranger belongs to. A node with data therefore counts it only if it is in
+   * CASK_NEIGHBORS, and otherwise only names it in the status. An empty node counts it, since it may have replaced a
+   * machine of that cluster, but is not bound to it yet.
    */
   async observedTooOld(nodeInfo: NodeInfo): Promise<void> {
     const { uuid, base_url: baseUrl, store, version } = nodeInfo;
     const known = this.member(uuid)?.nodeInfo;
-    const counts = known ? known.base_url === baseUrl || known.store === store : !this.nodeInfo().has_data;
+    const own = this.nodeInfo();
+    const counts = known
+      ? known.base_url === baseUrl || known.store === store
+      : !own.has_data || isSeedOf(own, nodeInfo);
     if (counts) return this.observed({ ...nodeInfo, has_data: false }, "dead");
     const { why, isNew } = this.otherClusters.note(baseUrl, describeTooOld(baseUrl, version));
     if (isNew) this.options.log.error({}, why);

@@ -11,6 +11,7 @@ import { decodeText, notUtf8 } from "../core/text.ts";
 /** The settings of a node or a server, and the credentials of its backup. */
 export const SETTING = /^(CASK|MINIO|AWS)_/;
 export const SECRET = /^(CASK|MINIO|AWS)_(\w*(PASSWORD|SECRET|KEY|TOKEN)\w*|INDEX|WEBHOOKS)$/;
+const WHOLE_IN_QUOTES = /^('[^']*'|"[^"]*"|`[^`]*`)\s*(#.*)?$/;
 const COMMENT = /^\s*([#;]|$)/;
 
 export interface Assignment {
@@ -83,15 +84,17 @@ function problemOf(assignment: Assignment): string | undefined {
     if (meant) return `write ${meant}=VALUE, with nothing before it, not even an invisible character`;
     return "is neither NAME=VALUE nor a comment. Write each value on one line, and begin comments with #";
   }
-  // `echo >>` appends to a last line without a line end.
-  const swallowed = /((CASK|MINIO)_\w+)\s*=/.exec(text.includes("\n") ? typedValueOf(assignment) : value)?.[1];
+  const typed = typedValueOf(assignment);
+  const isWhole = WHOLE_IN_QUOTES.test(typed);
+  const swallowed = swallowedIn(assignment, isWhole);
   if (swallowed) return `write ${swallowed}=VALUE on a line of its own, and close any quote before it`;
   if (!SETTING.test(name)) return undefined;
-  const typed = typedValueOf(assignment);
+  if (/^\p{Cf}|\p{Cf}$/u.test(typed)) return `${name} begins or ends with an invisible character; delete it`;
   if (/^[“”„‘’]/.test(typed)) return `${name} has typographic quotes; use 'straight ones', or none`;
-  const quote = /^['"`]/.exec(typed)?.[0];
-  if (quote) {
-    const isWhole = typed.startsWith(quote + value + quote) && !value.includes(quote);
+  if (/^"[^"]*\\[nr]/.test(typed)) {
+    return `${name} has \\n or \\r in double quotes. Use 'single quotes', and a real line break where one is meant`;
+  }
+  if (/^['"`]/.test(typed)) {
     return isWhole ? undefined : `put 'single quotes' around the whole value of ${name}, and none inside it`;
   }
   const isCut = SECRET.test(name) ? typed !== value : typed[value.length] === "#" && value !== "";
@@ -100,6 +103,17 @@ function problemOf(assignment: Assignment): string | undefined {
     `${name} would end at #. Put 'single quotes' around the value, and a comment on a line of its own. ` +
     "If the setting is already in use, its value is only the part before #"
   );
+}
+
+/**
+ * Returns a setting that has become a part of another value. An unclosed quote takes the lines up to the next one, and
+ * `echo >>` appends to a last line without a line end.
+ */
+function swallowedIn(assignment: Assignment, isWholeInQuotes: boolean): string | undefined {
+  const [, ...furtherLines] = assignment.text.split("\n");
+  const inLines = /((CASK|MINIO|AWS)_\w+)\s*[=:]/i.exec(furtherLines.join("\n"));
+  const inValue = isWholeInQuotes ? null : /((CASK|MINIO)_\w+)\s*=/.exec(assignment.value);
+  return (inLines ?? inValue)?.[1];
 }
 
 function conflictOf({ name, value }: Assignment, earlier: readonly Assignment[]): string | undefined {

@@ -62,7 +62,7 @@ export function placeOf({ bucket, prefix }: Grant): string {
   return (bucket ?? "*") + (prefix && `/${prefix}`);
 }
 
-/** Uses `grants` only if it must, because older versions of cask refuse such a key. */
+/** Uses `grants` only for what a right and a list of buckets can't express. */
 export function rightsFrom(grants: readonly Grant[]): Rights {
   const right = grants[0]?.right ?? "read";
   if (right === "add" || grants.some((grant) => grant.prefix !== "" || grant.right !== right)) {

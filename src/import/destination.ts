@@ -28,7 +28,7 @@ export class DestinationClient {
     async function* body() {
       yield lineOf(request);
     }
-    return this.send({ body }, () => new CaskError("NOT_BUILT", "a node has no /import/: upgrade all nodes"));
+    return this.send({ body }, () => new CaskError("NOT_BUILT", "the server has no /import/: is it a cask node?"));
   }
 
   /** `read` is called for each attempt. If it fails, this rejects with its error, and cask stores nothing. */

@@ -320,10 +320,7 @@ export function versionIdOf(version: Pick<Version, "id" | "bucket" | "name" | "d
   return foreignId && importedId(version, foreignId) === version.id ? foreignId : version.id;
 }
 
-/**
- * A value of `NewObject.expected` that matches only this version, with its present tags, ACL and lock. Releases without
- * encryption don't understand it.
- */
+/** A value of `NewObject.expected` that matches only this version, with its present tags, ACL and lock. */
 export function exactVersionCondition({ id, attributeTimesMs }: ObjectVersion): string {
   return `${id},${Object.values(attributeTimesMs ?? {})}`; // no ETag in a header has a comma
 }

@@ -87,7 +87,7 @@ const listOf = (...lines: object[]) => new Response(lines.map((line) => `${JSON.
 test.each([
   [() => listOf({ keys: [] }), "ended early", 6_000],
   [() => listOf({ error: "a node is down" }), "a node is down", 6_000],
-  [() => null, "upgrade all nodes", 0],
+  [() => null, "is it a cask node?", 0],
 ])("an incomplete list is requested four times if that may help (%#)", async (send, message, waitedMs) => {
   const clock = new JumpingClock();
   await expect(ClusterLists.use(stub({ requests: { send, clock } }), (lists) => lists.blobs())).rejects.toThrow(
@@ -203,7 +203,9 @@ describe("with a file and a blob", () => {
     const options = await saved();
     const result = await restore({ ...options, cask: cluster([], [], async () => null) });
     expect(result).toMatchObject({ problems: 1, deleted: 1 });
-    expect(options.onProblem.mock.calls.flat().sort()).toEqual(["docs/a: a node has no /backup/: upgrade all nodes"]);
+    expect(options.onProblem.mock.calls.flat().sort()).toEqual([
+      "docs/a: the server has no /backup/: is it a cask node?",
+    ]);
   });
 
   test("a backup waits a quarter of an hour for a removal, and says so once", async () => {

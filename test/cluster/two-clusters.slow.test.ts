@@ -2,6 +2,7 @@ import { KnownMembers } from "../../src/cluster/known-members.ts";
 import { IncomingChanges } from "../../src/metadata/replication/incoming-changes.ts";
 import { stub } from "../support/fakes/stub.ts";
 import { ClusterNetwork, type NetworkNode, statesSeenBy } from "../support/gossip/cluster-network.ts";
+import { nodeInfoOf } from "../support/gossip/node-infos.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 let network: ClusterNetwork;
@@ -131,6 +132,16 @@ test.each(["url", "gossipAddress"] as const)("a node of version 0.9 that joins b
   await network.node({ uuid: "old", seeds: [current[by]] });
   await network.pass(20_000);
   expect(current.cluster.view().node("old")).toMatchObject({ version: "0.9.0", live: false, writeable: false });
+});
+
+test.each([true, false])("a node with data counts a later node of 0.9 only if it is a seed: %s", async (isSeed) => {
+  const { p0 } = await twoClusters();
+  const old = nodeInfoOf("old", { version: "0.9.0" });
+  const own = { ...p0.cluster.nodeInfo(), seeds: isSeed ? [old.base_url] : [] };
+  expect(own.has_data).toBe(true);
+  jest.spyOn(p0.cluster, "nodeInfo").mockReturnValue(own);
+  await p0.cluster.observedTooOld(old);
+  expect(p0.cluster.member("old")?.state).toBe(isSeed ? "dead" : undefined);
 });
 
 test.each(["url", "gossipAddress"] as const)("a node that finds only version 0.9 by %s does not join", async (by) => {

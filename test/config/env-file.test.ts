@@ -25,6 +25,13 @@ test.each([
   expect(envOf(content)["CASK_ACCESS_KEYS"]).toEqual(KEYS);
 });
 
+test.each([
+  ["'CASK_A=b'", "CASK_A=b"],
+  ["'a\\nb'", "a\\nb"],
+])("reads the password %s", (typed, value) => {
+  expect(envOf(`CASK_BACKUP_PASSWORD=${typed}`)).toEqual({ CASK_BACKUP_PASSWORD: value });
+});
+
 test("reads a value in quotes that has several lines", () => {
   const env = envOf(`CASK_ACCESS_KEYS="${KEYS}\n  shop:secret-of-shop:read"\nCASK_PORT=1`);
   expect(env).toEqual({ CASK_ACCESS_KEYS: `${KEYS}\n  shop:secret-of-shop:read`, CASK_PORT: "1" });
@@ -40,6 +47,12 @@ test.each([
   [`CASK_CLUSTER_SECRET=no-line-end${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
   [`CASK_ZONE="a" ${LINE}`, "line 1: write CASK_ACCESS_KEYS=VALUE"],
   [`CASK_ZONE="a\nCASK_ACCESS_KEYS="${KEYS}"`, "line 1: write CASK_ACCESS_KEYS=VALUE on a line of its own"],
+  [`NOTE="a\ncask_access_keys=${KEYS}\nTZ="UTC"`, "line 1: write cask_access_keys=VALUE on a line of its own"],
+  [`NOTE="a\nCASK_ACCESS_KEYS: ${KEYS}\nTZ="UTC"`, "line 1: write CASK_ACCESS_KEYS=VALUE on a line of its own"],
+  ['NOTE="a\nAWS_SECRET_ACCESS_KEY=secret-of-b"', "line 1: write AWS_SECRET_ACCESS_KEY=VALUE on a line of its own"],
+  ["CASK_BACKUP_PASSWORD=secret-of-b\u200B", "CASK_BACKUP_PASSWORD begins or ends with an invisible character"],
+  ["CASK_CLUSTER_SECRET=\u2060'secret-of-b'", "CASK_CLUSTER_SECRET begins or ends with an invisible character"],
+  ['CASK_BACKUP_PASSWORD="secret-of\\rest"', "in double quotes. Use 'single quotes'"],
   [`CASK_ACCESS_KEYS="${KEYS}",b:secret-of-b:read`, "around the whole value of CASK_ACCESS_KEYS"],
   [`CASK_ACCESS_KEYS="${KEYS}`, "around the whole value of CASK_ACCESS_KEYS"],
   [`CASK_ACCESS_KEYS=“${KEYS}”`, "line 1: CASK_ACCESS_KEYS has typographic quotes"],

@@ -1,5 +1,5 @@
 import { WAIT_MAX_MS } from "../../src/core/async/request-limit.ts";
-import { Allowance, GRACE_MS, LOOK_EVERY_MS } from "../../src/core/memory/allowance.ts";
+import { Allowance, GRACE_MS, LOOK_EVERY_MS, SENDING_GRACE_MS } from "../../src/core/memory/allowance.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { isPending } from "../support/fakes/stub.ts";
@@ -64,6 +64,17 @@ test("a slow client is canceled only after its grace, and only if its memory is 
   expect(large.cancel).toHaveBeenCalledTimes(1);
   expect(small.cancel).not.toHaveBeenCalled();
   expect(working.cancel).not.toHaveBeenCalled();
+});
+
+test("a client that keeps sending has a longer grace, which ends before a wait does", async () => {
+  const sending = { ...claim(MAX_BYTES, true), lastSentMs: () => clock.nowMs() };
+  allowance.tryTake(sending);
+  const waiting = allowance.wait(claim(1), 1).granted;
+  await clock.advance(SENDING_GRACE_MS - LOOK_EVERY_MS);
+  expect(sending.cancel).not.toHaveBeenCalled();
+  await clock.advance(LOOK_EVERY_MS);
+  await waiting;
+  expect(sending.cancel).toHaveBeenCalledTimes(1);
 });
 
 test("while memory is short, claims are granted one at a time", async () => {

@@ -35,6 +35,7 @@ test("each route and operation that can have a body has a flood", () => {
   test.each([
     ["forms of strangers", "stall"],
     ["DeleteObjects with long keys", "finish"],
+    ["DeleteObjects in tiny chunks", "finish"],
     ["PutBucketTagging", "stall"],
   ] as const)(
     "serves small requests beside a flood: %s (%s)",

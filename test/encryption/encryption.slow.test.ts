@@ -353,7 +353,6 @@ test("a backup has only ciphertext, and restores lost bytes and a lost cluster",
   const target = await folders.make();
   expect(await cask("backup", target)).toContain(`not in the backup: ${OLD_ID}`);
   expect(await cask("backup", "list", target)).toContain(`needs the keys ${OLD_ID}`);
-  expect((await http("GET", "/backup/?versions")).text).toContain("upgrade the cask command");
   await expectHidden(target);
   const expectAll = async () => {
     expect([

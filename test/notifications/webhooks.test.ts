@@ -1,3 +1,4 @@
+import { type HeldEvents, SHORT_PAGE_COUNT } from "../../src/notifications/delivery.ts";
 import type { Webhooks } from "../../src/notifications/webhooks.ts";
 import { IDLE } from "../support/fakes/unwired.ts";
 import { Site, type SiteOptions } from "../support/sim/events/site.ts";
@@ -101,6 +102,23 @@ test("the events behind those that are given up are still offered to the target"
   await world.pass(40_000);
   expect(site.counts.expired).toBe(20);
   expect(arrived()).toEqual(["a", "b"]);
+});
+
+test("queues whose target fails hold only short pages once their memory is full", async () => {
+  const { site, node, put, arrived } = await started({ nodes: 1, quorum: 1, pageCount: 250 });
+  const webhooks = site.webhooks.get(node) as unknown as { heldEvents: HeldEvents };
+  site.modeOf = () => "down";
+  const names = Array.from({ length: 20 }, (_, i) => `name${i}`).sort();
+  await put(...names);
+  const OTHERS_COUNT = 1_000_000;
+  webhooks.heldEvents.count += OTHERS_COUNT;
+  site.modeOf = (_target, _from, name) => (name === "name12" ? "refusing" : "up");
+  await site.world.pass(60_000);
+  expect(webhooks.heldEvents.count - OTHERS_COUNT).toBe(SHORT_PAGE_COUNT);
+  site.modeOf = () => "up";
+  await site.world.pass(60_000);
+  expect([...new Set(arrived())]).toEqual(names);
+  expect(webhooks.heldEvents.count).toBe(OTHERS_COUNT);
 });
 
 test("a sender whose requests wait for a connection is not replaced", async () => {

@@ -81,6 +81,11 @@ it("limits each child of the root, but not the white space between them", async 
   expect(await parseLongXml(`<A>${blank}<B>1</B>${blank}</A>${blank}`, "A")).toMatchObject({ B: "1" });
 });
 
+it("refuses a long document whose children have countless names", async () => {
+  const children = Array.from({ length: 5_000 }, (_, i) => `<B${i}/>`);
+  await expect(parseLongXml(`<A>${children.join("")}</A>`, "A")).rejects.toMatchObject({ code: "MalformedXML" });
+});
+
 it.each([1, 2, 3, 4, 5])("reads a random document in steps as it does at once (seed %i)", async (seed) => {
   const random = new SeededRandom(seed);
   const below = (bound: number) => Math.floor(random.next() * bound);

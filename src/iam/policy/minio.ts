@@ -7,7 +7,7 @@ import { denialsIn, isCovered, type StatementJson, statementsIn } from "./statem
 
 /**
  * The `Id` of a stored policy that has MinIO's meaning. The statements stay as they were sent, so clients read back
- * what they wrote, and older releases can still parse them.
+ * what they wrote.
  */
 export const MINIO_ID = "cask:written-for-minio";
 

@@ -1,6 +1,6 @@
 /** Reads MinIO's IAM export into the form that the takeover translates. */
 
-import { type UnzipFileInfo, unzipSync } from "fflate";
+import AdmZip from "adm-zip";
 import * as v from "valibot";
 import { messageOf } from "../../core/errors.ts";
 import { text } from "../../core/json.ts";
@@ -38,20 +38,22 @@ export interface IamExport {
 
 const FILE_MAX_BYTES = 32 * MIB;
 
-function isNeeded({ name, originalSize }: UnzipFileInfo): boolean {
-  if (originalSize > FILE_MAX_BYTES) throw new Error(`a file in MinIO's export has more than ${FILE_MAX_BYTES} bytes`);
-  return /^iam-assets\/\w+\.json$/.test(name);
+/** Throws if the file does not match its checksum. */
+function fileIn(archive: AdmZip, name: string): Buffer {
+  const entry = archive.getEntry(`iam-assets/${name}`);
+  if (!entry) throw new Error(`MinIO's export lacks ${name}`);
+  if (entry.header.size > FILE_MAX_BYTES) throw new Error(`${name} in MinIO's export has over ${FILE_MAX_BYTES} bytes`);
+  return entry.getData();
 }
 
 /** Rejects unless the export is complete. MinIO ends the archive early after an error, so every file must be there. */
 export async function readIamExport(connection: SourceConnection): Promise<IamExport> {
-  const { body: archive } = await connection.read({ path: `${ADMIN_API}/export-iam` });
-  const files = unzipSync(archive, { filter: isNeeded });
+  const { body } = await connection.read({ path: `${ADMIN_API}/export-iam` });
+  const archive = new AdmZip(body);
   const read = <Schema extends v.GenericSchema>(file: string, schema: Schema) => {
-    const bytes = files[`iam-assets/${file}.json`];
-    if (!bytes) throw new Error(`MinIO's export lacks ${file}.json`);
+    const bytes = fileIn(archive, `${file}.json`);
     const parse = parser(schema);
-    return new Map(Object.entries(entriesIn(Buffer.from(bytes))).map(([name, value]) => [name, parse(value)]));
+    return new Map(Object.entries(entriesIn(bytes)).map(([name, value]) => [name, parse(value)]));
   };
 
   const documents = read("policies", DOCUMENT);

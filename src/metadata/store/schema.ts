@@ -42,7 +42,7 @@ const TOTALS = "(bucket TEXT PRIMARY KEY, files INTEGER NOT NULL, bytes INTEGER 
 /** The latest format. `migration.ts` brings each database to it. */
 export const FORMAT = 4;
 
-/** A database has this format only while a backlog is half applied. Older releases would serve from it. */
+/** A database has this format only while a backlog is half applied. */
 export const HALF_APPLIED_FORMAT = 5;
 
 export const NONCURRENT_COUNTING = counting(NONCURRENT, "_kept", `'${NONCURRENT_TOTALS}' || `);

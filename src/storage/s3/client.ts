@@ -2,6 +2,7 @@ import { hash } from "node:crypto";
 import type { Readable } from "node:stream";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
+import { retry } from "../../core/async/retry.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
 import { BadAnswer, isRefusal, mayStillHappen } from "./errors.ts";
@@ -120,23 +121,20 @@ export class S3Connection {
     const { attempts = timing.attempts } = options;
     let attemptsMax = Number.POSITIVE_INFINITY;
     let timeouts = 0;
-    for (let count = 1; ; count++) {
-      try {
-        return await this.once(options, attempt);
-      } catch (error) {
-        if (mayStillHappen(error)) options.onDoubt?.();
-        if (error instanceof BadAnswer) attemptsMax = Math.min(attemptsMax, error.attemptsMax);
-        if (error instanceof NoResponse) timeouts++;
-        options.signal?.throwIfAborted();
-        const allowed = Math.min(attemptsMax, typeof attempts === "number" ? attempts : attempts(error));
-        if (count >= allowed || timeouts >= timeoutsMax || isRefusal(error)) {
-          if (!isRefusal(error)) traffic.failures++;
-          throw error;
-        }
-        traffic.retries++;
-        await clock.sleep(timing.backoffMs * 2 ** (count - 1) * (0.5 + random.next()), options.signal);
+    const pauseMsAfter = (error: unknown, count: number) => {
+      if (mayStillHappen(error)) options.onDoubt?.();
+      if (error instanceof BadAnswer) attemptsMax = Math.min(attemptsMax, error.attemptsMax);
+      if (error instanceof NoResponse) timeouts++;
+      options.signal?.throwIfAborted();
+      const allowed = Math.min(attemptsMax, typeof attempts === "number" ? attempts : attempts(error));
+      if (count >= allowed || timeouts >= timeoutsMax || isRefusal(error)) {
+        if (!isRefusal(error)) traffic.failures++;
+        throw error;
       }
-    }
+      traffic.retries++;
+      return timing.backoffMs * 2 ** (count - 1) * (0.5 + random.next());
+    };
+    return retry(() => this.once(options, attempt), { clock, pauseMsAfter, signal: options.signal });
   }
 
   close(): void {

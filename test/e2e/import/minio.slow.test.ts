@@ -4,8 +4,8 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import AdmZip from "adm-zip";
 import { makeZip } from "client-zip";
-import { unzipSync } from "fflate";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
 import { DAY_MS } from "../../../src/core/limits.ts";
 import { ABSENT_KEY } from "../../../src/import/source/anonymous.ts";
@@ -353,7 +353,7 @@ check("keeps the limits of service accounts that an older MinIO exports without 
   relay.on(/export-iam/, async ({ body }) => {
     const files = ["policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings"].map((file) => {
       const name = `iam-assets/${file}.json`;
-      const entries = JSON.parse(new TextDecoder().decode(unzipSync(body)[name]));
+      const entries = JSON.parse(new AdmZip(body).readAsText(name));
       for (const account of file === "svcaccts" ? Object.values(entries) : [])
         Object.assign(account as object, { claims: null, expiration: undefined });
       return { name, input: JSON.stringify(entries) };

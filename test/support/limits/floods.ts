@@ -29,6 +29,8 @@ export interface Flood {
   requests(server: SmallServer): Promise<(client: number) => Call | Buffer>;
   /** The clients send no credentials. */
   readonly isAnonymous?: boolean;
+  /** The body is sent in chunks of one byte. */
+  readonly hasTinyChunks?: boolean;
   /** A multiple of the usual number of clients. */
   readonly clientsFactor?: number;
   /** The clients compete with small uploads, so only a tiny one is sure to be served. */
@@ -123,9 +125,19 @@ export const LONG_RULES = nested(
   repeated(1_000, (i) => nested("Rule", nested("Filter/Prefix", `${LONG_PREFIX}${i}`) + LONG_RULE_END)),
 );
 
-function formOf(fieldCount: number, fileBytes: number): Pick<Call, "body" | "headers"> {
+const LONG_EVENT_RULES = nested(
+  "NotificationConfiguration",
+  repeated(100, (i) => {
+    const filter = (name: string, value: string) => nested("FilterRule", nested("Name", name) + nested("Value", value));
+    const filters = nested("Filter/S3Key", filter("prefix", `${i}/${LONG_PREFIX}`) + filter("suffix", LONG_PREFIX));
+    const queue = nested("Queue", "arn:minio:sqs::failing:webhook");
+    return nested("QueueConfiguration", queue + nested("Event", "s3:ObjectCreated:*") + filters);
+  }),
+);
+
+function formOf(fieldCount: number, fileBytes: number, fieldChars = 10_000): Pick<Call, "body" | "headers"> {
   const part = (name: string, value: string) => `--b\r\ncontent-disposition: form-data; ${name}\r\n\r\n${value}\r\n`;
-  const fields = repeated(fieldCount, (i) => part(`name="x-ignore-${i}"`, `€${"v".repeat(10_000)}`));
+  const fields = repeated(fieldCount, (i) => part(`name="x-ignore-${i}"`, `€${"v".repeat(fieldChars)}`));
   const file = fileBytes === 0 ? "" : `${part('name="file"; filename="f"', "f".repeat(fileBytes))}--b--\r\n`;
   return { body: fields + file, headers: { "content-type": "multipart/form-data; boundary=b" } };
 }
@@ -169,6 +181,17 @@ const DENSE_JSON = `{"items":[${"{},".repeat(87_000)}{}]}`;
 export const COSTLY_FLOODS: readonly Flood[] = [
   same("DeleteObjects with long keys", LONG_DELETION, { ...SUCCEEDS, manners: [...BOTH, "ignore", "leave"] }),
   same("forms of strangers", s3(`POST ${BUCKET}`, formOf(95, 0)), STRANGERS),
+  same("short forms of strangers", s3(`POST ${BUCKET}`, formOf(1, 0, 7_000)), {
+    ...STRANGERS,
+    clientsFactor: 10,
+    manners: ["stall"],
+  }),
+  same("DeleteObjects in tiny chunks", LONG_DELETION, { ...SUCCEEDS, hasTinyChunks: true, clientsFactor: 0.01 }),
+  same("forms in tiny chunks", s3(`POST ${BUCKET}`, formOf(9, 0)), {
+    isAnonymous: true,
+    hasTinyChunks: true,
+    clientsFactor: 0.5,
+  }),
   same("logins of strangers", form("POST /login/", { name: "n".repeat(260_000) }), STRANGERS),
   same("operations of strangers", http("POST /drain/", { body: DENSE_JSON }), STRANGERS),
   same("STS requests of strangers", s3("POST /", form("", { Action: "a".repeat(65_000) })), STRANGERS),
@@ -211,6 +234,20 @@ export const COSTLY_FLOODS: readonly Flood[] = [
       return () => s3(`GET ${BUCKET}?lifecycle`);
     },
   },
+  {
+    name: "long notification rules for many buckets, whose webhook fails",
+    manners: ["finish"],
+    clientsFactor: 3,
+    succeeds: true,
+    async requests(server) {
+      for (let i = 0; i < 600; i++) {
+        await server.demand(s3(`PUT /notifying${i}`));
+        await server.demand(s3(`PUT /notifying${i}?notification`, { body: LONG_EVENT_RULES }));
+      }
+      return (client) => s3(`PUT /notifying${client % 600}/0/${LONG_PREFIX}`);
+    },
+  },
+  { ...listing(http(`GET /files/listed/?events&cursor=${new Date().toISOString()}`)), clientsFactor: 5 },
   listing(s3("GET /listed?encoding-type=url&list-type=2")),
   listing(s3("GET /listed?versions")),
   listing(http("GET /files/listed/")),

@@ -105,14 +105,21 @@ async function smallRequestProblem({ machine }: SmallServer, body: string): Prom
   return get.body === body ? undefined : `a small GET got ${get.status}`;
 }
 
-function rawOf(server: SmallServer, request: Call | Buffer, { isAnonymous }: Flood): Raw {
+function rawOf(server: SmallServer, request: Call | Buffer, { isAnonymous, hasTinyChunks }: Flood): Raw {
   if (Buffer.isBuffer(request)) return { port: PORTS.s3, pieces: [request] };
   const { url, method, path, headers, body } = server.prepare(request);
-  const all = { ...headers, host: new URL(url).host, "content-length": Buffer.byteLength(body) };
+  const framing = hasTinyChunks ? { "transfer-encoding": "chunked" } : { "content-length": Buffer.byteLength(body) };
+  const all = { ...headers, host: new URL(url).host, ...framing };
   const sent = Object.entries(all).filter(([name]) => !(isAnonymous && name === "authorization"));
   const head = `${method} ${path} HTTP/1.1\r\n${sent.map(([name, value]) => `${name}: ${value}\r\n`).join("")}\r\n`;
-  const pieces = [Buffer.from(head), Buffer.from(body)].filter(({ length }) => length > 0);
+  const pieces = [Buffer.from(head), hasTinyChunks ? inTinyChunks(Buffer.from(body)) : Buffer.from(body)].filter(
+    ({ length }) => length > 0,
+  );
   return { port: Number(new URL(url).port), pieces };
+}
+
+function inTinyChunks(body: Buffer): Buffer {
+  return Buffer.from(`${body.toString("latin1").replaceAll(/./gs, "1\r\n$&\r\n")}0\r\n\r\n`, "latin1");
 }
 
 /** Resolves with the status, or with "none" if the connection ends without one. */

@@ -6,7 +6,7 @@ import { MemoryGroup } from "../../bench/memory-group.ts";
 import { type Call, prepared } from "../aged/server.ts";
 import { alone } from "../machines/commands.ts";
 import { Fleet } from "../machines/fleet.ts";
-import type { Machine } from "../machines/machine.ts";
+import { type Machine, PORTS } from "../machines/machine.ts";
 import { until } from "../processes/processes.ts";
 import { type Answered, sendRaw } from "../s3/signed-request.ts";
 
@@ -28,7 +28,10 @@ export class SmallServer {
   constructor(built?: string) {
     this.fleet = new Fleet(built);
     this.machine = this.fleet.addOutsider(1);
-    this.machine.env = this.group ? {} : { CASK_MEMORY: "256MiB", NODE_OPTIONS: "--max-old-space-size=128" };
+    this.machine.env = {
+      CASK_WEBHOOKS: `failing=http://${this.machine.host}:${PORTS.console}/no-such-route`,
+      ...(!this.group && { CASK_MEMORY: "256MiB", NODE_OPTIONS: "--max-old-space-size=128" }),
+    };
     if (this.group) this.machine.prefix = ["sh", ...this.group.shellArgs([])];
   }
 

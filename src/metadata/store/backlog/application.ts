@@ -91,7 +91,7 @@ export function stepBacklog(db: SqliteFile, limit: number): boolean {
       return true;
     }
 
-    saveState(db, { ...state, progress });
+    saveState(db, { ...state, progress: { ...progress, format: FORMAT } });
     db.exec(`PRAGMA user_version = ${HALF_APPLIED_FORMAT}`);
     return false;
   });

@@ -1,6 +1,6 @@
 /**
  * Keeps a backlog in the table `staged` until it is applied. Compressed, it takes about a tenth of the space of its
- * rows. Older releases empty that table when they start, so the progress is kept there too, and goes with the rows.
+ * rows. The progress is kept in that table too, so that it goes with the rows.
  */
 
 import { constants, deflateSync, inflateSync } from "node:zlib";
@@ -10,7 +10,7 @@ import { requireRoom, storedBytesOf } from "../row-space.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { expanded, versionVector } from "../version-vectors.ts";
 
-/** Values of the column `answer`. Older releases use the positive ones. */
+/** Values of the column `answer`. Positive ones may be left from older releases. */
 const STATE = 0;
 const BATCHES = -1;
 const POSTPONED = -2;
@@ -40,6 +40,8 @@ export interface Progress {
   listedId: string | null;
   mergedCount: number;
   postponedCount: number;
+  /** Only 0.10 reads this. It would otherwise finish the backlog with the lowest format. */
+  readonly format?: number;
   readonly wasEmpty: boolean;
 }
 

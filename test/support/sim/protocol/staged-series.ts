@@ -86,7 +86,7 @@ export const WITH_RETIRED_SERIES = {
       const older = openTable(":memory:", "older");
       older.apply(versions, { ...end, retired: undefined });
       const [mark] = Object.keys(end.retired ?? {}) as [string];
-      older.run("INSERT INTO series (name, seen) VALUES (?, 1)", mark);
+      expect(older.versionVector()[mark] === 1 && !older.recall(mark), "the database has no bare mark");
       older.markComplete();
       world.stop(host(3), 0);
       host(3).disk = older.serialize();
