@@ -189,8 +189,9 @@ export class Delivery {
   }
 
   /**
-   * A rule may have been added through another node just before one of the events. With the rules from before the page's
-   * read barrier, this node would find that nobody wants the event, and pass it for good. So it reads the queue again.
+   * A rule may have been added through another node just before one of the events. With the rules from before the
+   * page's read barrier, this node would find that nobody wants the event, and pass it for good. So it reads the queue
+   * again.
    */
   private workOn(page: SettledPage): Work | undefined {
     const queue = this.queue();

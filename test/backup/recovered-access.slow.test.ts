@@ -41,7 +41,9 @@ async function setSettings(settings: Partial<BucketSettings>, bucket = "docs"): 
   await site.cask.requests.json("/backup/", { method: "POST", body: () => new Blob([`${line}\n`]) });
 }
 
-/** A public bucket is emptied and closed, and then all disks are lost. `later`: objects that only the newest state has. */
+/**
+ * A public bucket is emptied and closed, and then all disks are lost. `later`: objects that only the newest state has.
+ */
 async function loseCluster(later: readonly string[] = []): Promise<void> {
   const calendar = new Calendar();
   site = await new Site(new MemoryTarget(), calendar).renew();

@@ -14,8 +14,8 @@ export interface Sender {
  * Throws DONT_KNOW unless a request for metadata comes from a supported release. An older one would misread rows: it
  * might serve ciphertext, ignore a Deny, or delete noncurrent versions. Its requests for blobs are harmless.
  *
- * A node of 0.10 sends no version, and its requests look like those of 0.9. So the member's version decides then, and if
- * the request could be from any member, that of each one. A saved version is not enough, because the member may have
+ * A node of 0.10 sends no version, and its requests look like those of 0.9. So the member's version decides then, and
+ * if the request could be from any member, that of each one. A saved version is not enough, because the member may have
  * been downgraded while this node was off. Nor is that of a later release, whose own requests would name it.
  */
 export function assertSupportedSender({ version, uuid }: Sender, members: readonly Member[]): void {

@@ -1,7 +1,7 @@
 /**
- * Node.js makes a buffer of each chunk of a body, whose objects take some hundred bytes. Streams, parsers and the memory
- * budget count only the bytes in it, so one body of 2 MB in chunks of one byte would fill a small server. Such a body
- * can't be refused: a client that streams a text may send each line as a chunk.
+ * Node.js makes a buffer of each chunk of a body, whose objects take some hundred bytes. Streams, parsers and the
+ * memory budget count only the bytes in it, so one body of 2 MB in chunks of one byte would fill a small server. Such a
+ * body can't be refused: a client that streams a text may send each line as a chunk.
  */
 
 import type { IncomingMessage } from "node:http";

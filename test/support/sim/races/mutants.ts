@@ -1,4 +1,6 @@
-/** The ways in which one of two overlapping requests can be lost. Each names its pairs, because a seed has few of all. */
+/**
+ * The ways in which one of two overlapping requests can be lost. Each names its pairs, because a seed has few of all.
+ */
 export const RACE_MUTANTS = [
   {
     name: "unconditional-self-copy",

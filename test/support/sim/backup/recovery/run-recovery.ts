@@ -1,6 +1,7 @@
 /**
- * An intruder changes rights and objects, and the cluster then loses its disks, its metadata, its latest changes, or nothing. An operator
- * recovers by the printed advice. Each restore is interrupted, completed and repeated, and must keep the three rules.
+ * An intruder changes rights and objects, and the cluster then loses its disks, its metadata, its latest changes, or
+ * nothing. An operator recovers by the printed advice. Each restore is interrupted, completed and repeated, and must
+ * keep the three rules.
  */
 
 import assert, { AssertionError } from "node:assert/strict";
