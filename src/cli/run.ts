@@ -1,4 +1,4 @@
-import { environment } from "../config/config.ts";
+import { type Environment, environment } from "../config/config.ts";
 import { establishTrust, serversIn } from "../config/trust.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { keepYoungGenerationSmall } from "../core/memory/young-generation.ts";
@@ -12,13 +12,15 @@ const STACK_LINE = /\n(?= {4}at )/;
 export async function run(argv: readonly string[]): Promise<void> {
   keepYoungGenerationSmall();
   exitWhenOutputFails();
-  const cask = program();
+  let hasToken = () => false;
   try {
-    trustAuthorities(argv);
+    const env = environment();
+    const cask = program(env);
+    hasToken = () => Boolean(cask.opts()["token"] ?? env["CASK_TOKEN"]);
+    trustAuthorities(argv, env);
     await cask.parseAsync(argv);
   } catch (error) {
-    const hasToken = Boolean(cask.opts()["token"] ?? environment()["CASK_TOKEN"]);
-    const text = error instanceof CaskError ? explained(error, hasToken) : stackOf(error);
+    const text = error instanceof CaskError ? explained(error, hasToken()) : stackOf(error);
     const report = `cask: ${withSourceLines(String(text))}`;
     printLines(process.stderr, error instanceof CaskError ? linesOfError(error, report) : report.split(STACK_LINE));
     process.exitCode = 1;
@@ -29,8 +31,7 @@ export async function run(argv: readonly string[]): Promise<void> {
  * The variable may come from a server's settings, and name a file that this user can't read and this command does not
  * need.
  */
-function trustAuthorities(argv: readonly string[]): void {
-  const env = environment();
+function trustAuthorities(argv: readonly string[], env: Environment): void {
   const servers = [...argv, ...serversIn(env)];
   try {
     establishTrust(env["CASK_SSL_CA"]?.trim() || undefined, servers);

@@ -85,11 +85,12 @@ function problemOf(assignment: Assignment): string | undefined {
     return "is neither NAME=VALUE nor a comment. Write each value on one line, and begin comments with #";
   }
   const typed = typedValueOf(assignment);
-  const isWhole = WHOLE_IN_QUOTES.test(typed);
+  const isWhole = WHOLE_IN_QUOTES.test(typed) && !value.includes(typed.charAt(0));
   const swallowed = swallowedIn(assignment, isWhole);
   if (swallowed) return `write ${swallowed}=VALUE on a line of its own, and close any quote before it`;
   if (!SETTING.test(name)) return undefined;
-  if (/^\p{Cf}|\p{Cf}$/u.test(typed)) return `${name} begins or ends with an invisible character; delete it`;
+  if (/^\p{Cf}|\p{Cf}$/u.test(typed))
+    return `${name} begins or ends with an invisible character. Delete it, or put 'single quotes' around a value that needs it`;
   if (/^[“”„‘’]/.test(typed)) return `${name} has typographic quotes; use 'straight ones', or none`;
   if (/^"[^"]*\\[nr]/.test(typed)) {
     return `${name} has \\n or \\r in double quotes. Use 'single quotes', and a real line break where one is meant`;
@@ -111,9 +112,10 @@ function problemOf(assignment: Assignment): string | undefined {
  */
 function swallowedIn(assignment: Assignment, isWholeInQuotes: boolean): string | undefined {
   const [, ...furtherLines] = assignment.text.split("\n");
-  const inLines = /((CASK|MINIO|AWS)_\w+)\s*[=:]/i.exec(furtherLines.join("\n"));
-  const inValue = isWholeInQuotes ? null : /((CASK|MINIO)_\w+)\s*=/.exec(assignment.value);
-  return (inLines ?? inValue)?.[1];
+  const further = furtherLines.join("\n");
+  // A list in quotes may have a line such as `cask_backup:SECRET:read`.
+  if (isWholeInQuotes) return /((CASK|MINIO|AWS)_\w+)\s*[=:]/.exec(further)?.[1];
+  return (/((CASK|MINIO|AWS)_\w+)\s*[=:]/i.exec(further) ?? /((CASK|MINIO)_\w+)\s*=/.exec(assignment.value))?.[1];
 }
 
 function conflictOf({ name, value }: Assignment, earlier: readonly Assignment[]): string | undefined {

@@ -21,8 +21,8 @@ const STALLED_MS = 30_000;
 /** The most events per queue that are held in memory. */
 const PAGE_COUNT = 250;
 
-/** While the pages of all queues fill their memory, further ones have this many events. */
-export const SHORT_PAGE_COUNT = 4;
+/** While the pages of all queues fill their memory, further ones have this many events, one for each lane. */
+export const SHORT_PAGE_COUNT = 8;
 
 const EVENT_BYTES = 2 * KIB;
 
@@ -127,11 +127,6 @@ export class Delivery {
     const { table } = this.options.metastore;
     const saved = table.queuesOf(this.name.source)?.find(({ target }) => target === this.name.target);
     return saved && { ...saved, cursor: table.joinCursors(saved.cursor, this.cursor) };
-  }
-
-  private position(): Position | undefined {
-    const queue = this.queue();
-    return queue && withoutRules(queue);
   }
 
   /** Resolves after `stop`, when the cursor is saved. */
@@ -260,8 +255,8 @@ export class Delivery {
         // A slow target is no reason to be replaced, so a sender without failures shows that it is alive.
         if (!batch.failure && clock.nowMs() >= this.savedMs + HEARTBEAT_MS) this.isSaved = false;
         await this.save();
-        const now = this.position();
-        if (now?.sender !== view().self || this.stopping.signal.aborted) break;
+        const now = metastore.table.savedProgress(this.name, metastore.table.joinCursors(position.cursor, this.cursor));
+        if (now.sender !== view().self || this.stopping.signal.aborted) break;
         passed = metastore.table.expanded(now.cursor); // an operator may have skipped events
         await tick();
       }

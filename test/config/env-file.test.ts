@@ -33,8 +33,8 @@ test.each([
 });
 
 test("reads a value in quotes that has several lines", () => {
-  const env = envOf(`CASK_ACCESS_KEYS="${KEYS}\n  shop:secret-of-shop:read"\nCASK_PORT=1`);
-  expect(env).toEqual({ CASK_ACCESS_KEYS: `${KEYS}\n  shop:secret-of-shop:read`, CASK_PORT: "1" });
+  const env = envOf(`CASK_ACCESS_KEYS="${KEYS}\n  cask_shop:secret-of-shop:read"\nCASK_PORT=1`);
+  expect(env).toEqual({ CASK_ACCESS_KEYS: `${KEYS}\n  cask_shop:secret-of-shop:read`, CASK_PORT: "1" });
 });
 
 test.each([
@@ -52,6 +52,7 @@ test.each([
   ['NOTE="a\nAWS_SECRET_ACCESS_KEY=secret-of-b"', "line 1: write AWS_SECRET_ACCESS_KEY=VALUE on a line of its own"],
   ["CASK_BACKUP_PASSWORD=secret-of-b\u200B", "CASK_BACKUP_PASSWORD begins or ends with an invisible character"],
   ["CASK_CLUSTER_SECRET=\u2060'secret-of-b'", "CASK_CLUSTER_SECRET begins or ends with an invisible character"],
+  ['CASK_BACKUP_PASSWORD="secret-of\\" # a 5"', "around the whole value"],
   ['CASK_BACKUP_PASSWORD="secret-of\\rest"', "in double quotes. Use 'single quotes'"],
   [`CASK_ACCESS_KEYS="${KEYS}",b:secret-of-b:read`, "around the whole value of CASK_ACCESS_KEYS"],
   [`CASK_ACCESS_KEYS="${KEYS}`, "around the whole value of CASK_ACCESS_KEYS"],

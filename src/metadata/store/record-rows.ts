@@ -78,11 +78,15 @@ export function recordPageEnd(db: SqliteFile, from: string, end: string): string
   const sql = `SELECT name, octet_length(details) AS bytes FROM versions INDEXED BY live
     WHERE state = ${LIVE} AND bucket = '${SYSTEM_BUCKET}' AND name > ? AND name < ? ORDER BY name LIMIT ${PAGE_MAX_COUNT + 1}`;
   let pageBytes = 0;
-  for (const [count, { name, bytes }] of db.all<{ name: string; bytes: number }>(sql, from, end).entries()) {
-    pageBytes += bytes;
-    if (count === PAGE_MAX_COUNT || pageBytes > PAGE_MAX_BYTES) return name;
-  }
-  return end;
+  let count = 0;
+  // One by one, because SQLite reads the whole of each long row that it passes.
+  return db.checked(() => {
+    for (const { name, bytes } of db.iterate<{ name: string; bytes: number }>(sql, from, end)) {
+      pageBytes += bytes;
+      if (count++ === PAGE_MAX_COUNT || pageBytes > PAGE_MAX_BYTES) return name;
+    }
+    return end;
+  });
 }
 
 function entryOf(row: VersionRow, id = row.id, name = row.name): Entry {

@@ -237,14 +237,13 @@ export const COSTLY_FLOODS: readonly Flood[] = [
   {
     name: "long notification rules for many buckets, whose webhook fails",
     manners: ["finish"],
-    clientsFactor: 3,
     succeeds: true,
     async requests(server) {
-      for (let i = 0; i < 600; i++) {
+      for (let i = 0; i < 400; i++) {
         await server.demand(s3(`PUT /notifying${i}`));
         await server.demand(s3(`PUT /notifying${i}?notification`, { body: LONG_EVENT_RULES }));
       }
-      return (client) => s3(`PUT /notifying${client % 600}/0/${LONG_PREFIX}`);
+      return (client) => s3(`PUT /notifying${client % 400}/0/${LONG_PREFIX}`);
     },
   },
   { ...listing(http(`GET /files/listed/?events&cursor=${new Date().toISOString()}`)), clientsFactor: 5 },

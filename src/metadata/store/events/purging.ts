@@ -4,7 +4,7 @@ import { stampIn } from "../predicates.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { GONE, type NumberedRow } from "../stored-row.ts";
 import { expanded, versionVector } from "../version-vectors.ts";
-import { bucketOf, eventSources, isFinished, queuesOf } from "./queues.ts";
+import { eventSourcesOf, isFinished, queuesOf } from "./queues.ts";
 import { hasStamp } from "./stamps.ts";
 
 /** Uploads wait during the scan, so one call skips at most this many rows with undelivered events. */
@@ -27,13 +27,14 @@ const REMOVED = `SELECT id, bucket, changed_ms, number, (SELECT name FROM series
 
 /** Returns rows that ended by `untilMs`, whose data is removed, and that no queue needs. `name` is their series. */
 export function unneededRows(db: SqliteFile, untilMs: number, limit: number): RemovedRow[] {
-  const cursors = cursorsByBucket(db);
+  const cursors = new Map<string, Vector[]>();
   const own = expanded(db, versionVector(db));
   const isNeeded = ({ bucket, publicationStamp, endingStamp }: RemovedRow) => {
     // A rebuilt row may have a stamp of a lost series, which no cursor ever passes.
     const stamps = [publicationStamp, endingStamp]
       .filter((stamp) => typeof stamp === "string")
       .filter((stamp) => hasStamp(own, stamp));
+    if (!cursors.has(bucket)) cursors.set(bucket, cursorsOfBucket(db, bucket));
     return cursors.get(bucket)?.some((cursor) => stamps.some((stamp) => !hasStamp(cursor, stamp)));
   };
   const rows: RemovedRow[] = [];
@@ -52,8 +53,8 @@ export function unneededRows(db: SqliteFile, untilMs: number, limit: number): Re
 }
 
 /** Corrupt rules get an empty cursor, because they may need every row of their bucket. */
-function cursorsByBucket(db: SqliteFile): Map<string, Vector[]> {
+function cursorsOfBucket(db: SqliteFile, bucket: string): Vector[] {
   const cursorsOf = (source: string) =>
     queuesOf(db, source)?.flatMap((queue) => (isFinished(db, queue) ? [] : [expanded(db, queue.cursor)])) ?? [{}];
-  return new Map([...Map.groupBy(eventSources(db), bucketOf)].map(([bucket, all]) => [bucket, all.flatMap(cursorsOf)]));
+  return eventSourcesOf(db, bucket).flatMap(cursorsOf);
 }

@@ -82,6 +82,13 @@ export function eventSources(db: SqliteFile): string[] {
   return [...sources];
 }
 
+/** Returns the bucket itself if it has rules, and its replays. */
+export function eventSourcesOf(db: SqliteFile, bucket: string): string[] {
+  const replays = `${RULES}${bucket}/`;
+  const entries = [...recordEntries(db, RULES + bucket), ...recordEntries(db, replays, after(replays))];
+  return [...new Set(entries.map(({ name }) => name.slice(RULES.length)))];
+}
+
 /** The rules that apply to the next change. Empty if they are corrupt, which `queuesOf` reports. */
 export function eventRules(db: SqliteFile, bucket: string): readonly EventRule[] {
   const record = readRecord(db, EVENT_RULES, bucket);
@@ -93,10 +100,15 @@ export function queuesOf(db: SqliteFile, source: string): Queue[] | null {
   const record = readRecord(db, EVENT_RULES, source);
   if (record.state !== "present") return record.state === "absent" ? [] : null;
   return [...Map.groupBy(record.value.spans, ({ rule }) => rule.target)].map(([target, spans]) => {
-    const [sent, skipped] = (["sent", "skipped"] as const).map((kind) => progressOf(db, kind, { source, target }));
-    const cursor = joinCursors(db, (spans[0] as Span).since, sent?.cursor ?? {}, skipped?.cursor ?? {});
-    return { ...sent, source, target, bucket: bucketOf(source), spans, cursor };
+    const progress = savedProgress(db, { source, target }, (spans[0] as Span).since);
+    return { ...progress, source, target, bucket: bucketOf(source), spans };
   });
+}
+
+/** Reads no rules, which may be long. The cursor is at least `since`. */
+export function savedProgress(db: SqliteFile, name: QueueName, since: Vector): Progress {
+  const [sent, skipped] = (["sent", "skipped"] as const).map((kind) => progressOf(db, kind, name));
+  return { ...sent, cursor: joinCursors(db, since, sent?.cursor ?? {}, skipped?.cursor ?? {}) };
 }
 
 /** Whether a rule was removed, and a cursor has passed all its events. */
