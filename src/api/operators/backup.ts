@@ -2,9 +2,8 @@ import { type Request, type RequestHandler, type Response, Router } from "expres
 import { Pacer } from "../../core/async/steps.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
-import { LineAndBytes } from "../../http/transfer/line-and-bytes.ts";
+import { type LineAndBytes, lineAndBytesOf } from "../../http/transfer/line-and-bytes.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
-import { receivedChunks } from "../../http/transfer/read-body.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
 import { ObjectContent } from "../../objects/object-content.ts";
@@ -138,7 +137,7 @@ function sizeIn({ query }: Request, name: string): number {
 }
 
 async function restore(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  const body = new LineAndBytes(receivedChunks(req, context));
+  const body = lineAndBytesOf(req, context);
   try {
     await restoreLine(context, body, closeSignal(res), context.access.keyFor(req));
     sendJson(res, 200, { restored: true });

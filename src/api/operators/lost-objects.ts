@@ -1,5 +1,6 @@
 import type { Request, Response } from "express";
 import { messageOf } from "../../core/errors.ts";
+import { holdPass } from "../../http/transfer/request-memory.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import type { LostLine } from "../../protocol/backup.ts";
@@ -9,6 +10,7 @@ import type { OperatorContext } from "../../serving/context.ts";
 /** Searches now, and sends the objects and standalone blobs whose bytes no node has. */
 export async function answerLost(context: OperatorContext, req: Request, res: Response): Promise<void> {
   authorize(context, req, {});
+  await holdPass(res.req);
   await sendLines(res, lostLines(context, closeSignal(res)));
 }
 

@@ -1,5 +1,6 @@
 import type { Response } from "express";
 import { messageOf } from "../../core/errors.ts";
+import { holdPass } from "../../http/transfer/request-memory.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { kindOfSize } from "../../metadata/store/codec.ts";
@@ -18,6 +19,7 @@ export async function answerOrphans(context: OperatorContext, res: Response, opt
   const { buckets, bucketRequests } = context.objects;
   // Nodes that joined after a takeover know of it only from the metadata.
   if (options.restore && buckets.minioOrigin.isOnDrive) await bucketRequests.setMinioOrigin();
+  await holdPass(res.req);
   await sendLines(res, linesOf(context, options, signal));
 }
 

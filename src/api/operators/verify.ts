@@ -4,6 +4,7 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
+import { holdPass } from "../../http/transfer/request-memory.ts";
 import { sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
@@ -30,6 +31,7 @@ export async function answerVerify(context: OperatorContext, req: Request, res: 
     coversBlobs: bucketAndPrefix === "",
     signal: closeSignal(res),
   });
+  await holdPass(res.req);
   await sendLines(res, pass.run(buckets, folders.join("/")));
 }
 

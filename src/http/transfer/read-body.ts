@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { finished } from "node:stream";
 import type { Clock } from "../../core/async/clock.ts";
 import { asCaskError, CaskError } from "../../core/errors.ts";
-import { KIB, SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
+import { CACHED_UPLOAD_MAX_BYTES, KIB, SMALL_BODY_MAX_BYTES } from "../../core/limits.ts";
 import { checkBufferGarbage } from "../../core/memory/buffer-garbage.ts";
 import { freeAlone } from "../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
@@ -74,6 +74,7 @@ async function readCharged(
     lastSentMs: () => lastSentMs,
   });
   if (holding) await holding;
+  if (expectedBytes > CACHED_UPLOAD_MAX_BYTES) checkBufferGarbage(); // for the bodies of earlier requests
   const body = new JoinedChunks(expectedBytes);
   receiving = receive(req, maxBytes, options, (chunk) => {
     body.add(chunk);

@@ -4,6 +4,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { setImmediate as turn } from "node:timers/promises";
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { KIB, MIB } from "../../core/limits.ts";
@@ -34,6 +35,8 @@ const USES = {
   document: { freeBytes: 64 * KIB },
   /** The rows of a listing, while they are collected. */
   page: { freeBytes: 64 * KIB },
+  /** The batch that an operator's pass over all objects or replicas works on. It may run for hours. */
+  pass: { freeBytes: 0 },
   /** Any other rendered response, until the client has read it. */
   response: { freeBytes: 64 * KIB },
 } as const;
@@ -42,6 +45,8 @@ type Use = keyof typeof USES;
 
 /** A row of a listing with a key of usual length, and its part of the response. */
 const ROW_BYTES = 2 * KIB;
+
+const PASS_BYTES = MIB;
 
 /** The objects of a request and its response. */
 const REQUEST_BYTES = 8 * KIB;
@@ -125,10 +130,17 @@ class Account {
     const allowance = allowanceFor(this.senderOf(), use);
     if (isEstimate(use)) this.workAllowance = allowance;
     const taken = allowance.tryTake(claim);
-    if (taken) return this.track(taken);
-    const { granted, leave } = allowance.wait(claim, unreadBytesOf(req));
-    res.once("close", leave);
-    return this.track(await granted.finally(() => res.off("close", leave)));
+    const release = this.track(taken ?? (await this.waitFor(allowance, claim)));
+    // Work that needs no I/O would hand its memory from one request to the next, and all others would wait for the
+    // last.
+    if (isEstimate(use)) await turn();
+    return release;
+  }
+
+  private waitFor(allowance: Allowance, claim: Claim): Promise<Release> {
+    const { granted, leave } = allowance.wait(claim, unreadBytesOf(this.req));
+    this.res.once("close", leave);
+    return granted.finally(() => this.res.off("close", leave));
   }
 
   /**
@@ -221,6 +233,11 @@ export function holdMemory(
 /** Must be awaited before a listing with up to so many rows is read. */
 export function holdPage(req: Request, rowCount: number): Promise<Release> | undefined {
   return holdMemory(req, "page", rowCount * ROW_BYTES);
+}
+
+/** Must be awaited before a pass over all objects or replicas begins. */
+export function holdPass(req: Request): Promise<Release> | undefined {
+  return holdMemory(req, "pass", PASS_BYTES);
 }
 
 /** For a request that goes on for a long time, under a limit of its own. */

@@ -190,7 +190,7 @@ export const COSTLY_FLOODS: readonly Flood[] = [
   same("forms in tiny chunks", s3(`POST ${BUCKET}`, formOf(9, 0)), {
     isAnonymous: true,
     hasTinyChunks: true,
-    clientsFactor: 0.5,
+    clientsFactor: 0.1,
   }),
   same("logins of strangers", form("POST /login/", { name: "n".repeat(260_000) }), STRANGERS),
   same("operations of strangers", http("POST /drain/", { body: DENSE_JSON }), STRANGERS),

@@ -1,6 +1,5 @@
 import { Router } from "express";
-import { LineAndBytes } from "../../../http/transfer/line-and-bytes.ts";
-import { receivedChunks } from "../../../http/transfer/read-body.ts";
+import { type LineAndBytes, lineAndBytesOf } from "../../../http/transfer/line-and-bytes.ts";
 import { sendJson } from "../../../http/transfer/responses.ts";
 import { closeSignal } from "../../../http/transfer/serve-content.ts";
 import { parseJsonObject } from "../../../peer/protocol.ts";
@@ -17,7 +16,7 @@ import { listCurrent, listImported, lookUpImported, putMarker, putObject } from 
 export function importRoutes(context: OperatorContext): Router {
   return Router().post(expressPath("import"), async (req, res) => {
     authorize(context, req, {});
-    const body = new LineAndBytes(receivedChunks(req, context));
+    const body = lineAndBytesOf(req, context);
     try {
       const request = importRequestIn(parseJsonObject(await body.line()));
       if (request.action !== "putObject") await body.end();
