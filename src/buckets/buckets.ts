@@ -68,9 +68,10 @@ export class Buckets {
   private readonly metastore: MetadataStore;
   private readonly implicit: ImplicitBuckets;
   private readonly partTotals: PartTotals;
-  /** Without the lifecycle rules, which may have a megabyte: whoever goes through all buckets must not read those. */
+  /** Without lifecycle and notification rules, which may have a megabyte, and which few requests need. */
   private readonly stored: (bucket: string) => StoredSettings;
   private readonly storedLifecycle: (bucket: string) => Reading<{ settings: Partial<BucketSettings> }>;
+  private readonly storedEvents: (bucket: string) => Reading<{ rules: readonly EventRule[] }>;
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
   private readonly mutex = new KeyedMutex();
 
@@ -86,6 +87,7 @@ export class Buckets {
       return Object.assign(settings, ...settings.corrupt.map(({ ifCorrupt }) => ifCorrupt));
     });
     this.storedLifecycle = metastore.records.cached((bucket) => metastore.records.get(LIFECYCLE, bucket));
+    this.storedEvents = metastore.records.cached((bucket) => metastore.records.get(EVENT_RULES, bucket));
   }
 
   /** Returns the names of all buckets. With thousands of them, it holds up other requests, so prefer `each`. */
@@ -217,7 +219,9 @@ export class Buckets {
   settings(bucket: string): BucketSettings {
     const { coversLegacyObjects: _scope, corrupt: _corrupt, ...settings } = this.stored(bucket);
     const lifecycle = this.lifecycle(bucket);
-    return lifecycle ? { ...settings, lifecycle } : settings;
+    const events = this.storedEvents(bucket);
+    const eventRules = events.state === "present" ? events.value.rules : [];
+    return { ...settings, ...(lifecycle && { lifecycle }), ...(eventRules.length > 0 && { eventRules }) };
   }
 
   /** Corrupt rules delete nothing. */
@@ -227,7 +231,10 @@ export class Buckets {
   }
 
   private corruptKind(bucket: string): Pick<SettingsRecord, "prefix"> | undefined {
-    return this.stored(bucket).corrupt[0] ?? (isCorrupt(this.storedLifecycle(bucket)) ? LIFECYCLE : undefined);
+    const [kind] = this.stored(bucket).corrupt;
+    if (kind) return kind;
+    if (isCorrupt(this.storedLifecycle(bucket))) return LIFECYCLE;
+    return isCorrupt(this.storedEvents(bucket)) ? EVENT_RULES : undefined;
   }
 
   hasIntactSettings(bucket: string): boolean {
@@ -362,9 +369,6 @@ export class Buckets {
       if (record.state === "present") Object.assign(settings, record.value.settings);
       else if (isCorrupt(record)) corrupt.push(kind);
     }
-    const events = records.get(EVENT_RULES, bucket);
-    if (events.state === "present" && events.value.rules.length > 0) settings.eventRules = events.value.rules;
-    if (isCorrupt(events)) corrupt.push({ prefix: EVENT_RULES.prefix, ifCorrupt: {} });
     const saysAll =
       common.state === "present" && (isMirrored ? common.value.ttlFor === "all" : common.timesMs.length > 0);
     return { ...settings, corrupt, coversLegacyObjects: saysAll || (isMirrored && this.has(TTL, bucket)) };
