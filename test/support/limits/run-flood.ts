@@ -12,6 +12,8 @@ import { ALLOCATED_MAX_BYTES, type SmallServer } from "./small-server.ts";
 /** Clients that never finish stay for so long, which is enough to see the first of them canceled. */
 const STAY_MS = GRACE_MS + 1_000;
 const AT_ONCE_MAX_COUNT = 600;
+const GROUP_COUNT = 100;
+const GROUP_PAUSE_MS = 25;
 const FINISH_TIMEOUT_MS = 600_000;
 
 /** It is too large to be free of charge. */
@@ -57,9 +59,12 @@ async function runOnce(server: SmallServer, flood: Flood, requests: Raw[], manne
     peakBytes = Math.max(peakBytes, server.allocatedBytes());
   }, 20);
 
+  // Thousands at once would keep this process from sending the small requests, even on a connection that it has opened.
+  const groupStarts: Promise<unknown>[] = [Promise.resolve()];
   const client = async (raw: Raw, index: number) => {
-    // Thousands at once would keep this process from sending the small requests.
-    if (index >= AT_ONCE_MAX_COUNT) await sleep((index - AT_ONCE_MAX_COUNT) / 4);
+    const group = Math.max(0, Math.ceil((index + 1 - AT_ONCE_MAX_COUNT) / GROUP_COUNT));
+    groupStarts[group] ??= (groupStarts[group - 1] as Promise<unknown>).then(() => sleep(GROUP_PAUSE_MS));
+    await groupStarts[group];
     if (isOver) return;
     do {
       const status = await sendRaw(server, raw, manner, sockets);
@@ -100,9 +105,9 @@ async function runOnce(server: SmallServer, flood: Flood, requests: Raw[], manne
 
 async function smallRequestProblem({ machine }: SmallServer, body: string): Promise<string | undefined> {
   const put = await machine.s3({ method: "PUT", path: "/bystander/object", body });
-  if (put.status !== 200) return `a small PUT got ${put.status}`;
+  if (put.status !== 200) return `a small PUT got ${put.status}: ${put.body.slice(0, 200)}`;
   const get = await machine.s3({ method: "GET", path: "/bystander/object" });
-  return get.body === body ? undefined : `a small GET got ${get.status}`;
+  return get.body === body ? undefined : `a small GET got ${get.status}: ${get.body.slice(0, 200)}`;
 }
 
 function rawOf(server: SmallServer, request: Call | Buffer, { isAnonymous, hasTinyChunks }: Flood): Raw {
