@@ -176,6 +176,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     ...replicas,
     cluster: members.cluster,
     pendingHandover: () => parts.objectLayer.replicator.pendingHandover(),
+    fetchBans: () => parts.objectLayer.replicator.pull("all"),
     isInUse: (key) => isOfLiveVersion({ backend: replicas.backend, metastore: parts.metastore }, key),
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     segments,

@@ -24,6 +24,7 @@ import { DISK_SCHEDULE, S3_SCHEDULE } from "./scrub-schedule.ts";
 import { Trim } from "./trim.ts";
 
 export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendingHandover" | "isInUse"> {
+  readonly fetchBans: () => Promise<unknown>;
   readonly backend: Inventory;
   readonly localPeer: LocalPeer;
   readonly segments: Inspected | null;
@@ -180,6 +181,7 @@ export class AntiEntropy {
       ...shared,
       own,
       deletionOf: (key) => own.knownDeletion(key),
+      fetchBans: this.options.fetchBans,
       isInTransit: (key) => own.inTransit.has(key),
       isReady: () => backend.ready,
       queue,

@@ -7,7 +7,7 @@ import { DIGEST_RANGES_MAX_COUNT, HAS_KEYS_MAX_COUNT } from "../core/limits.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import type { Deletion, Peer } from "../peer/peer.ts";
-import { askOwners, groupByNode, type IsInUse } from "./ask-nodes.ts";
+import { askOwners, groupByNode, type IsInUse, type ReplicaStatuses } from "./ask-nodes.ts";
 import {
   compareKeys,
   type Difference,
@@ -36,6 +36,8 @@ export interface ReconcileOptions extends Services {
   readonly own: Pick<Peer, "digests" | "keysIn">;
   /** What this node's own metadata says about a blob. */
   readonly deletionOf: (key: Key) => Deletion | null;
+  /** Fetches the bans that other nodes know. */
+  readonly fetchBans: () => Promise<unknown>;
   readonly isInUse: IsInUse;
   /** Whether this node is receiving a blob, or sending the replicas of its upload. */
   readonly isInTransit: (key: Key) => boolean;
@@ -455,7 +457,7 @@ export class Reconcile {
    * node collects garbage by its own timer, so the inventories of a healthy cluster differ most of the time.
    */
   private async confirm(pass: Pass, lacking: LackingOwners, shortfallOf: ShortfallOf, signal: AbortSignal) {
-    const { deletionOf, isInUse, isInTransit, clock, log } = this.options;
+    const { deletionOf, fetchBans, isInUse, isInTransit, clock, log } = this.options;
     const confirmed: Discrepancy[] = [];
     let hasDismissed = false;
     let missingCount = pass.missing;
@@ -469,7 +471,10 @@ export class Reconcile {
       const asked = found.filter(isWorthAsking).map(({ key }) => key);
       const sending = new Set(asked.filter((key) => isInTransit(key))); // first, because uploads may end meanwhile
       const ownersLacking = (key: Key) => lacking.get(key) ?? [];
-      for (const [key, statuses] of await askOwners(asked, ownersLacking, { isInUse, clock, log, signal })) {
+      const answers = await askOwners(asked, ownersLacking, { isInUse, clock, log, signal });
+      // A ban reaches the nodes one after the other, so an owner may have acted on one that is on its way here.
+      if ([...answers].some(([key, statuses]) => reportsBan(statuses) && deletionOf(key) === null)) await fetchBans();
+      for (const [key, statuses] of answers) {
         const ownDeletion = deletionOf(key);
         const nodes = ownersLacking(key).filter(({ uuid }) => needsReplica(statuses.get(uuid), ownDeletion));
         hasDismissed ||= nodes.length < ownersLacking(key).length;
@@ -510,6 +515,10 @@ export class Reconcile {
     });
     return all;
   }
+}
+
+function reportsBan(statuses: ReplicaStatuses): boolean {
+  return [...statuses.values()].some(({ deleted }) => deleted === "banned");
 }
 
 function nameOf({ count, sum }: KeyDigest): string {

@@ -59,6 +59,7 @@ async function setUp() {
     foreground: new ForegroundLoad(clock),
     pendingHandover: async () => null,
     isInUse: async () => false,
+    fetchBans: async () => undefined,
     identity: {
       incomplete: false,
       drainingSinceMs: null,

@@ -6,9 +6,9 @@ import { runHealth } from "../support/sim/health/run-health.ts";
 import { completeOn } from "../support/sim/health/site.ts";
 
 // `npm run campaign health` runs more.
-test("what cask says about replicas and about stopping a machine is true in five seeds", async () => {
+test("what cask says about replicas and about stopping a machine is true in six seeds", async () => {
   const happened: string[] = [];
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= 6; seed++) {
     const { problem, events } = await runHealth(seed);
     expect({ seed, problem }).toEqual({ seed, problem: null });
     happened.push(...events.keys());

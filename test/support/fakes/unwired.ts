@@ -38,6 +38,7 @@ export const IDLE = {
   reconcile: {
     refusals: NO_REFUSALS,
     deletionOf: () => null,
+    fetchBans: async () => undefined,
     isInUse: async () => false,
     isInTransit: () => false,
     onCaughtUp: () => undefined,
