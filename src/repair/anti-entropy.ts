@@ -182,7 +182,7 @@ export class AntiEntropy {
       own,
       deletionOf: (key) => own.knownDeletion(key),
       fetchBans: this.options.fetchBans,
-      isInTransit: (key) => own.inTransit.has(key),
+      isInTransit: (key) => own.inTransit.has(key) || own.isFresh(key),
       isReady: () => backend.ready,
       queue,
       onSurplus,

@@ -49,6 +49,8 @@ import type { WriteState } from "./write-state.ts";
 /** How many keys of one `has` or `describe` request are looked up concurrently. */
 const HAS_CONCURRENCY = 16;
 
+const FRESH_MS = 1_000;
+
 export interface LocalPeerOptions {
   readonly uuid: string;
   readonly backend: Backend & Pick<Inventory, "digest" | "keysIn" | "wasHere" | "lacks">;
@@ -256,6 +258,12 @@ export class LocalPeer implements Peer {
       this.unresolved.set(key, generation);
       return this.resolve(key);
     });
+  }
+
+  /** Whether the replica was just stored or verified. The other replicas of an upload may still be on their way. */
+  isFresh(key: Key): boolean {
+    const verifiedMs = this.verifiedTimes.peek(key) ?? Number.NEGATIVE_INFINITY;
+    return Math.abs(this.options.clock.wallMs() - verifiedMs) < FRESH_MS;
   }
 
   /** Throws DELETED if no replica of the blob may be stored. */

@@ -1,6 +1,7 @@
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
 import { ANSWER_TIMEOUT_MS, type MetadataAnswer, type MetadataQuery } from "../../peer/metadata-protocol.ts";
+import { spreadReplicas } from "../../placement/failure-domains.ts";
 import { decodeObject, liveColumnsOf } from "../store/codec.ts";
 import type { Listing } from "../store/lists.ts";
 import type { MembersOptions } from "./members.ts";
@@ -16,7 +17,9 @@ export async function askPeers(options: MembersOptions, asked: Question): Promis
   const query = { ...asked, member: self, seen: metastore.table.versionVector(), lacksNames: !metastore.isComplete };
   const others = nodes.filter(({ uuid, live, peer }) => uuid !== self && live && peer.member);
   const first = Math.floor(random.next() * others.length);
-  for (const node of [...others.slice(first), ...others.slice(0, first)].slice(0, NODES_MAX_COUNT)) {
+  const inTurn = [...others.slice(first), ...others.slice(0, first)];
+  // The drives of one machine stop and fall behind together, so each attempt goes to another one.
+  for (const node of spreadReplicas(inTurn, () => true, NODES_MAX_COUNT).chosen) {
     const late = () => new CaskError("PEER_SLOW", `${node.baseUrl} did not respond in time`);
     const answer = node.peer.member?.queryMetadata(query) as Promise<MetadataAnswer>;
     const given = await withTimeout(clock, ANSWER_TIMEOUT_MS, answer, late).catch(() => null);
