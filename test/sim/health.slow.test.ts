@@ -6,9 +6,9 @@ import { runHealth } from "../support/sim/health/run-health.ts";
 import { completeOn } from "../support/sim/health/site.ts";
 
 // `npm run campaign health` runs more.
-test("what cask says about replicas and about stopping a machine is true in six seeds", async () => {
+test("what cask says about replicas and about stopping a machine is true in eight seeds", async () => {
   const happened: string[] = [];
-  for (let seed = 1; seed <= 6; seed++) {
+  for (const seed of [1, 2, 3, 4, 5, 6, 41, 48]) {
     const { problem, events } = await runHealth(seed);
     expect({ seed, problem }).toEqual({ seed, problem: null });
     happened.push(...events.keys());

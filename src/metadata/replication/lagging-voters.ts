@@ -36,7 +36,9 @@ export async function laggingVoters(options: LaggingOptions, cutoffMs: number, p
   const hasFetched = freshness.isCurrent || (await exchange.fetchUntil(() => links.every(isStored), patienceMs, links));
   await announcing;
 
-  const lagging = links.filter((link) => !hasCaughtUp(link)).map(({ uuid }) => uuid);
   // A peer that does not answer is no sign that this node is behind.
-  return hasFetched || sync.provides("barrierReads") ? lagging : [view().self, ...lagging];
+  const isBehind = !hasFetched && !sync.provides("barrierReads");
+  // If this node is behind although it has stored all that a peer has, that peer lacks the same changes.
+  const lagging = links.filter((link) => !hasCaughtUp(link) || (isBehind && isStored(link))).map(({ uuid }) => uuid);
+  return isBehind ? [view().self, ...lagging] : lagging;
 }
