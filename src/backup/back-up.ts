@@ -112,7 +112,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     if (options.acceptsLoss && !isAccepted) {
       onNote?.("--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed");
     }
-    await keepMissingBlobs(blobs, {
+    const newlyCollected = await keepMissingBlobs(blobs, {
       ...options,
       target: cached,
       snapshots: ownSnapshots,
@@ -128,7 +128,8 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const metadata = await lists.metadata();
     const lines = await lists.copy(saver.saveAll(metadata, blobs));
     const isPartial = !isAccepted && (unverified !== undefined || saver.result().problems > 0);
-    const next = { lines, totals: saver.totals, timeMs, volumes, ownCluster, isAccepted, isPartial };
+    const collectedBlobs = (ownSnapshots.at(-1)?.collectedBlobs ?? 0) + newlyCollected;
+    const next = { lines, totals: saver.totals, collectedBlobs, timeMs, volumes, ownCluster, isAccepted, isPartial };
     const snapshot = snapshotName(timeMs);
     const common = await nextHeader(cached, catalog, next);
     const rolledBackFrom = ownCluster === undefined ? await findLostByRebuild(options, common, catalog) : lacked;

@@ -6,6 +6,7 @@ import { CACHED_UPLOAD_MAX_BYTES } from "../core/limits.ts";
 import { isLargeTransfer, TRANSFERS, type Transfer } from "../core/memory/transfers.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import { countFailureDomains } from "../placement/failure-domains.ts";
+import type { RecentUses } from "../replica/recent-uses.ts";
 import {
   type ReceivedBody,
   type ReceivedUpload,
@@ -44,6 +45,7 @@ export interface PutOptions extends AdmissionOptions, ReplicationServices {
   /** Sees each successful upload before its client does. */
   readonly onStored: (replicated: Replicated) => void;
   readonly journal?: Pick<UploadJournal, "add">;
+  readonly uses: Pick<RecentUses, "note">;
   readonly clock: Clock;
 }
 
@@ -64,18 +66,23 @@ export class Put {
    */
   async put(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
     let received: ReceivedBody | undefined;
+    let endTransit: (() => void) | undefined;
     try {
       // A single replica of it can be fetched.
       received = await this.receive({ ...upload, quorum: 1, isStandalone: true });
       const staged = await received.seal();
       if (staged.hasFooter) throw belongsToFile();
+      // The age of a blob counts from its acknowledgement, so a clean-up must see it in transit until then.
+      endTransit = this.options.inTransit?.begin(staged.key, "upload");
       const result = await this.store(staged, { quorum: upload.quorum, signal });
+      this.options.uses.note(result.key);
       if (result.success) this.options.journal?.add(result.key);
       return result;
     } catch (error) {
       this.noteFailure(error);
       throw error;
     } finally {
+      endTransit?.();
       received?.release();
     }
   }

@@ -10,7 +10,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Manage access and encryption:": ["key", "encrypt", "secret"],
   "Follow changes:": ["watch", "events"],
   "Check health:": ["status", "wait", "lost", "verify"],
-  "Free space and remove nodes:": ["purge", "retire", "drain", "remove"],
+  "Free space and remove nodes:": ["gc", "purge", "retire", "drain", "remove"],
   "Other commands:": ["mc", "completion", "help"],
 };
 

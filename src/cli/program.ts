@@ -254,6 +254,14 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
     .description("read all objects and blobs, or <bucket>/<prefix>, and list the damaged ones (admin)")
     .addHelpText("after", "\nThe exit code is 2 if any version or blob is damaged, and otherwise 1 if any is unknown.")
     .action(async (place) => (await import("./verify.ts")).verify(admin(), terminal(), { place }));
+  cask
+    .command("gc")
+    .description("delete the blobs that a list of hashes does not name, also beside uploads (admin)")
+    .requiredOption("--keep <file>", "the hashes in use, one on each line; - is the standard input")
+    .option("--older-than <time>", "keep the blobs that were uploaded within this time", "1h")
+    .option("--dry-run", "print the unused blobs, and delete nothing")
+    .option("--yes", "do not ask")
+    .action(async (options) => (await import("./gc.ts")).collectGarbage(admin(), terminal(), options));
 }
 
 const ENDPOINT_OPTION = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;

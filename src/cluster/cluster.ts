@@ -109,6 +109,8 @@ export class Cluster {
   private stable = { what: "", sinceMs: 0 };
   /** Every acknowledged blob that this node may hold has at least this many replicas. */
   private leastReplicas: number;
+  /** When this process last removed a member, on the monotonic clock. */
+  lastRemovalMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterOptions) {
     this.options = options;
@@ -450,8 +452,10 @@ export class Cluster {
 
   private drop(uuid: string, wallMs: number): boolean {
     const known = this.membership.forget(uuid, wallMs);
-    if (known) this.leastReplicas = Math.max(1, this.leastReplicas - 1);
-    return known;
+    if (!known) return false;
+    this.leastReplicas = Math.max(1, this.leastReplicas - 1);
+    this.lastRemovalMs = this.options.clock.nowMs();
+    return true;
   }
 
   async stop(): Promise<void> {

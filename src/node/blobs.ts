@@ -14,6 +14,7 @@ import { memorySizes } from "../core/memory/budget.ts";
 import type { Random } from "../core/random.ts";
 import type { Services } from "../core/services.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
+import { endsWithFooter } from "../replica/footer.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
 import { BlobCache } from "../storage/blob-cache.ts";
 import type { FileSystem } from "../storage/fs/file-system.ts";
@@ -37,9 +38,16 @@ export async function buildBlobs(options: BlobsOptions) {
   const view = () => cluster.view();
   const cache = new BlobCache(config.CASK_CACHE_BYTES);
   const readRepair = new ReadRepair(queue, clock);
+  // A download that overlaps a clean-up must not put a collected blob back into the cache, which would keep serving it.
+  const cacheOfDownloads = {
+    get: (key: Key) => cache.get(key),
+    put(key: Key, bytes: Buffer) {
+      if (endsWithFooter(bytes) || localPeer.knownTombstone(key) === null) cache.put(key, bytes);
+    },
+  };
   const get = new Get({
     view,
-    cache,
+    cache: cacheOfDownloads,
     readOwn: (key, ms, fingerprint) => localPeer.tryReadSmall(key, ms, undefined, fingerprint),
     mayBeHere: (key) => backend.mayBeHere(key),
     unknownMembers: new UnknownMembers({ view, meet: ({ baseUrl }) => heartbeat.meet(baseUrl) }),
@@ -84,6 +92,7 @@ export async function buildBlobs(options: BlobsOptions) {
     onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,
     journal,
+    uses: localPeer.uses,
     needsTwoZones,
     backend,
     writes,

@@ -143,6 +143,7 @@ export function mainPortContexts(
       secrets: guards.secrets,
       removeReplica,
       vouchServer,
+      cleanUp: parts.cleanUp.participant,
       journal,
       status,
     },
@@ -151,6 +152,7 @@ export function mainPortContexts(
       ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies", "webIdentities"),
       ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
       ...pick(parts, "blobListing", "blobVerifier"),
+      cleanUp: parts.cleanUp.coordinator,
       encryptedBackup: () => parts.continuousBackup.encryptedBackup(),
       settings: config.shown,
       verifier: new Verifier({

@@ -32,7 +32,14 @@ export function buildLossSearches(parts: NodeParts) {
     ...shared,
   });
   const records = new LossRecords({ metastore, replicator });
-  const lostBlobs = new LostBlobs({ records, metastore, replicator, backend, ...shared });
+  const lostBlobs = new LostBlobs({
+    records,
+    collected: parts.cleanUp.collected,
+    metastore,
+    replicator,
+    backend,
+    ...shared,
+  });
   parts.wiring.connect("lostBlobs", lostBlobs);
   const worker = (name: string, search: LostFiles | LostBlobs) =>
     new Worker({ name, intervalMs: LOOK_EVERY_MS, step: (signal) => search.step(signal), clock, random, log });

@@ -20,6 +20,7 @@ import { StateFile } from "../storage/fs/state-file.ts";
 import type { OpenedBackend } from "../storage/open.ts";
 import { buildBlobs } from "./blobs.ts";
 import { readAuthorities } from "./certificates.ts";
+import { buildCleanUp } from "./clean-up.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { buildMembers } from "./members.ts";
 import { budgetCheck, giveWayToIndex } from "./memory.ts";
@@ -147,8 +148,22 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     writes,
     onCorrupt: (key) => replicas.queue.add(key, 1),
   });
+  const cleanUp = buildCleanUp({
+    localPeer: replicas.localPeer,
+    inventory: backend,
+    backend: opened.backend,
+    cache: blobs.cache,
+    lastRemovalMs: () => members.cluster.lastRemovalMs,
+    metastore,
+    replicator,
+    view,
+    clock,
+    random,
+    log,
+  });
   return {
     ...dependencies,
+    cleanUp,
     opened,
     metrics,
     authorities,
@@ -178,6 +193,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     pendingHandover: () => parts.objectLayer.replicator.pendingHandover(),
     fetchBans: () => parts.objectLayer.replicator.pull("all"),
     isInUse: (key) => isOfLiveVersion({ backend: replicas.backend, metastore: parts.metastore }, key),
+    permitRepair: (key, statuses, signal) => parts.cleanUp.collected.permitRepair(key, statuses, signal),
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     segments,
     settings: config,

@@ -21,7 +21,11 @@ export async function buildReplicas(
     isAlone,
     metrics,
     metastore,
-  }: { isAlone: boolean; metrics: Metrics; metastore: Pick<MetadataStore, "deletionOf" | "backlog" | "room"> },
+  }: {
+    isAlone: boolean;
+    metrics: Metrics;
+    metastore: Pick<MetadataStore, "deletionOf" | "tombstoneOf" | "backlog" | "room">;
+  },
 ) {
   const backend = new Inventory({ ...wiring.inventory, inner, known: segments?.known, pause: machine.pause });
   const identity = await Identity.load({
@@ -72,6 +76,7 @@ export async function buildReplicas(
       queue.add(key, 1); // the number of good replicas is unknown and may be low
     },
     deletionOf: (key) => metastore.deletionOf(key),
+    tombstoneOf: (key) => metastore.tombstoneOf(key),
     clock,
     log,
   });

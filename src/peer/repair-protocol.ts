@@ -23,11 +23,12 @@ export function parseHasOptions(json: Json): HasOptions {
 
 export function parseStatuses(json: Json, expected: number): ReplicaStatus[] {
   return listIn(json, "holdings", expected).map((value) => {
-    const { inTransit, deleted } = fieldsOf(value);
+    const { inTransit, deleted, tombstone } = fieldsOf(value);
     return {
       ...parseStatus(value),
       ...(inTransit === true && { inTransit }),
       ...((deleted === "collected" || deleted === "banned") && { deleted }),
+      ...(isAmount(tombstone) && { tombstone }),
     };
   });
 }

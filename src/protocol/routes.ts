@@ -37,7 +37,7 @@ const TABLE = {
   local: { at: [PATH.local], methods: { POST: "node" } },
   has: { at: [PATH.has, PATH.describe, PATH.uploads], methods: { POST: "node" } },
   batch: { at: [PATH.batch, PATH.fetch], methods: { POST: "node" } },
-  repair: { at: [PATH.vouch, PATH.digests, PATH.keys], methods: { POST: "node" } },
+  repair: { at: [PATH.vouch, PATH.digests, PATH.keys, PATH.cleanUp], methods: { POST: "node" } },
   directory: {
     at: [PATH.changes, PATH.announce, PATH.changeFile, PATH.names, PATH.compareMetadata, PATH.encryption, PATH.table],
     methods: { POST: "node" },
@@ -72,6 +72,8 @@ const TABLE = {
   "files-lost": { at: ["/files-lost/"], methods: { GET: "operate" } },
   blobs: { at: ["/blobs/"], methods: { GET: "operate" } },
   "blobs-missing": { at: ["/blobs/missing/"], methods: { POST: "operate" } },
+  "clean-up": { at: ["/blobs/clean-up/"], methods: { POST: "operate" } },
+  "clean-up-delete": { at: ["/blobs/clean-up/delete/"], methods: { POST: "operate" } },
   verify: { at: ["/verify/"], methods: { GET: "operate" } },
   encryption: { at: ["/encryption/"], methods: { POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },

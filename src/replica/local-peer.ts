@@ -36,10 +36,11 @@ import {
 import type { Inventory } from "../storage/inventory.ts";
 import { describeReplica } from "./describe.ts";
 import { Fingerprints, fingerprintOf } from "./fingerprints.ts";
-import { FooterCheck } from "./footer.ts";
+import { endsWithFooter, FooterCheck } from "./footer.ts";
 import { InTransit } from "./in-transit.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
 import { ReadDeadlines } from "./read-deadlines.ts";
+import { RecentUses } from "./recent-uses.ts";
 import { ReplicaReader } from "./replica-reader.ts";
 import { isStage, stageInTime } from "./staged-upload.ts";
 import { TrimMarks } from "./trim-marks.ts";
@@ -60,6 +61,8 @@ export interface LocalPeerOptions {
   readonly onQuarantined: (key: Key) => void;
   /** Returns why no replica of the blob may be stored, or null if one may. */
   readonly deletionOf: (key: Key) => Deletion | null;
+  /** Returns the number of the clean-up that has collected the blob, or null. */
+  readonly tombstoneOf: (key: Key) => number | null;
   readonly fingerprints?: Fingerprints;
   readonly clock: Clock;
   readonly log: Logger;
@@ -78,6 +81,7 @@ export class LocalPeer implements Peer {
   private readonly mutex = new KeyedMutex();
   readonly marks = new TrimMarks();
   readonly inTransit = new InTransit();
+  readonly uses: RecentUses;
   private readonly reader: ReplicaReader;
   private readonly deadlines: ReadDeadlines;
   private readonly footers = new FooterCheck();
@@ -92,6 +96,7 @@ export class LocalPeer implements Peer {
   constructor(options: LocalPeerOptions) {
     this.options = { ...options, clock: patient(options.clock) };
     this.uuid = options.uuid;
+    this.uses = new RecentUses(options.clock, memorySizes().recentUsesBytes);
     this.deadlines = new ReadDeadlines(this.options.clock);
     this.reader = new ReplicaReader({
       uuid: options.uuid,
@@ -183,7 +188,13 @@ export class LocalPeer implements Peer {
         const inTransit = this.inTransit.has(key); // first, because the transfer may end during the lookup
         const status = await this.statusOf(key, options);
         const deleted = status.state === "present" ? null : this.knownDeletion(key);
-        statuses[at] = { ...status, ...(inTransit && { inTransit }), ...(deleted && { deleted }) };
+        const tombstone = status.state === "present" ? null : this.knownTombstone(key);
+        statuses[at] = {
+          ...status,
+          ...(inTransit && { inTransit }),
+          ...(deleted && { deleted }),
+          ...(tombstone && { tombstone }),
+        };
       }
     };
     // A disk answers immediately; a remote store needs a round trip or two for each key.
@@ -215,7 +226,11 @@ export class LocalPeer implements Peer {
    * Cancels a trim of the key, or waits for it if its delete has begun. Rejects with READ_ONLY if
    * the node is draining, even if the drain began during the upload.
    */
-  commitStage(key: Key, stage: Pick<Stage, "commit" | "sizeBytes">, purpose?: ReplicaPurpose): Promise<CommitOutcome> {
+  commitStage(
+    key: Key,
+    stage: Pick<Stage, "commit" | "sizeBytes" | "inMemory">,
+    purpose?: ReplicaPurpose,
+  ): Promise<CommitOutcome> {
     return this.mutex.run(key, async () => {
       await this.resolve(key);
       // Nothing else may wait between this and the commit, or a check of the free space would miss these bytes.
@@ -224,6 +239,9 @@ export class LocalPeer implements Peer {
       this.checkDeleted(key);
       if (this.options.writes.isDraining) throw new CaskError("READ_ONLY", `node ${this.uuid} is draining`);
       this.marks.takeBack(key);
+      // A clean-up deletes no data of objects, and a flood of small ones would make every blob look used.
+      const bytes = stage.inMemory?.();
+      if (!(bytes && endsWithFooter(bytes))) this.uses.note(key);
       this.activeCommits++;
       try {
         return await stage.commit(key);
@@ -281,14 +299,35 @@ export class LocalPeer implements Peer {
     }
   }
 
+  /** Like `knownDeletion`, for the tombstone of a clean-up. */
+  knownTombstone(key: Key): number | null {
+    try {
+      return this.options.tombstoneOf(key);
+    } catch (error) {
+      this.options.log.debug({ key, err: error }, "could not look up whether a blob was collected");
+      return null;
+    }
+  }
+
   /** Deletes the replica of a deleted blob or a rejected upload. Resolves when it is certainly gone. */
   remove(key: Key): Promise<void> {
+    return this.mutex.run(key, () => this.removeLocked(key));
+  }
+
+  /** Like `remove`, unless the replica was used since a monotonic time. Returns whether it is gone. */
+  removeUnused(key: Key, cutoffMs: number): Promise<boolean> {
     return this.mutex.run(key, async () => {
-      const stat = await this.stat(key);
-      if (!stat) return;
-      this.unresolved.set(key, stat.generation);
-      await this.resolve(key);
+      if (this.uses.mayHaveSince(key, cutoffMs)) return false;
+      await this.removeLocked(key);
+      return true;
     });
+  }
+
+  private async removeLocked(key: Key): Promise<void> {
+    const stat = await this.stat(key);
+    if (!stat) return;
+    this.unresolved.set(key, stat.generation);
+    await this.resolve(key);
   }
 
   /** Retries all deletes with an unknown outcome. Rejects if one is still unknown. */

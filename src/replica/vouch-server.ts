@@ -9,7 +9,7 @@ import type { WriteState } from "./write-state.ts";
 
 export interface VouchServerOptions {
   readonly view: () => ClusterView;
-  readonly replicas: Pick<LocalPeer, "marks" | "openReplica" | "isStored" | "store">;
+  readonly replicas: Pick<LocalPeer, "marks" | "openReplica" | "isStored" | "store" | "uses">;
   readonly writes: Pick<WriteState, "isDraining" | "inConflict">;
   /** Nothing is confirmed for this time: an earlier delete may still reach the store. */
   readonly trimGraceMs: number;
@@ -59,6 +59,8 @@ export class VouchServer {
     if (watch.wasMarked) return NO("is trimming it too");
     const { key } = watch;
     const { replicas } = this.options;
+    // The other node is about to rely on this replica, and its own may be the one that an upload has just stored.
+    replicas.uses.note(key);
     try {
       const copy = await replicas.openReplica(key);
       if (!copy) return NO("has no replica");

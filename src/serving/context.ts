@@ -43,6 +43,8 @@ import type { Orphans } from "../objects/gc/orphans.ts";
 import type { MultipartUploads } from "../objects/multipart/multipart-uploads.ts";
 import type { Objects } from "../objects/objects.ts";
 import type { BlobVerifier } from "../objects/standalone/blob-verifier.ts";
+import type { CleanUpCoordinator } from "../objects/standalone/clean-up/coordinator.ts";
+import type { Participant } from "../objects/standalone/clean-up/participant.ts";
 import type { LostBlobs } from "../objects/standalone/lost-blobs.ts";
 import type { UniqueObjects } from "../objects/unique-objects.ts";
 import type { Verifier } from "../objects/verify/verifier.ts";
@@ -194,6 +196,7 @@ export interface PeerContext extends BaseContext {
   readonly removeReplica: (key: Key) => Promise<void>;
   readonly journal: UploadJournal;
   readonly vouchServer: VouchServer;
+  readonly cleanUp: Pick<Participant, "answer">;
   readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
   readonly decider: Pick<Decider, "decide">;
   readonly comparison: MetadataAntiEntropy;
@@ -216,6 +219,7 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly journal: UploadJournal;
   readonly blobListing: BlobListing;
   readonly blobVerifier: BlobVerifier;
+  readonly cleanUp: CleanUpCoordinator;
   /** The buckets of build caches. */
   readonly cacheBuckets: readonly string[];
   readonly coordinator: Coordinator;

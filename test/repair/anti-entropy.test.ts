@@ -51,6 +51,7 @@ async function setUp() {
     log,
   });
   const service = new AntiEntropy({
+    permitRepair: IDLE.repair.permitRepair,
     backend,
     segments: null,
     localPeer,

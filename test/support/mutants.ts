@@ -1,6 +1,7 @@
 import { ACCESS_MUTANTS } from "./sim/access/mutants.ts";
 import { BACKUP_MUTANTS } from "./sim/backup/mutants.ts";
 import { CAPACITY_MUTANTS } from "./sim/capacity/mutants.ts";
+import { CLEAN_UP_MUTANTS } from "./sim/clean-up/mutants.ts";
 import { EVENT_MUTANTS } from "./sim/events/mutants.ts";
 import { HEALTH_MUTANTS } from "./sim/health/mutants.ts";
 import { LAGGING_MUTANTS } from "./sim/lagging/mutants.ts";
@@ -31,6 +32,7 @@ export interface Mutant {
     | "events"
     | "access"
     | "capacity"
+    | "clean-up"
     | "backup"
     | "backup-recovery"
     | "health"
@@ -503,6 +505,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ACCESS_MUTANTS,
   ...EVENT_MUTANTS,
   ...CAPACITY_MUTANTS,
+  ...CLEAN_UP_MUTANTS,
   ...BACKUP_MUTANTS,
   ...HEALTH_MUTANTS,
   ...LAGGING_MUTANTS,

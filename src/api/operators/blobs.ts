@@ -1,8 +1,10 @@
 import { type Request, type Response, Router } from "express";
+import { CaskError } from "../../core/errors.ts";
+import { formatCount } from "../../core/format.ts";
 import { parseKey } from "../../core/key.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import type { Json } from "../../peer/protocol.ts";
+import { isAmount, type Json } from "../../peer/protocol.ts";
 import { parseHasRequest } from "../../peer/repair-protocol.ts";
 import type { MissingBlobsAnswer } from "../../protocol/backup.ts";
 import { expressPath } from "../../protocol/routes.ts";
@@ -20,7 +22,32 @@ export function blobRoutes(context: OperatorContext): Router {
   router.post(expressPath("blobs-missing"), async (req, res) => {
     await answerMissingBlobs(context, await operation(context, req, res), res);
   });
+  router.post(expressPath("clean-up"), async (req, res) => {
+    await beginCleanUp(context, await operation(context, req, res), res);
+  });
+  router.post(expressPath("clean-up-delete"), async (req, res) => {
+    await deleteUnused(context, await operation(context, req, res), res);
+  });
   return router;
+}
+
+/** `POST /blobs/clean-up/` */
+async function beginCleanUp({ cleanUp }: OperatorContext, given: Json, res: Response): Promise<void> {
+  assertKnown("field", Object.keys(given), ["older_than_ms", "secret"]);
+  const olderThanMs = given["older_than_ms"];
+  if (!isAmount(olderThanMs)) throw new CaskError("BAD_REQUEST", "older_than_ms: expected a whole number, at least 0");
+  sendJson(res, 200, { run: await cleanUp.begin(olderThanMs, closeSignal(res)) });
+}
+
+/** `POST /blobs/clean-up/delete/` */
+async function deleteUnused({ cleanUp, log }: OperatorContext, given: Json, res: Response): Promise<void> {
+  assertKnown("field", Object.keys(given), ["run", "keys", "dry_run", "secret"]);
+  const isDryRun = given["dry_run"] ?? false;
+  if (typeof isDryRun !== "boolean") throw new CaskError("BAD_REQUEST", "dry_run: expected true or false");
+  const keys = parseHasRequest(given);
+  const result = await cleanUp.deleteBatch(String(given["run"]), keys, { isDryRun, signal: closeSignal(res) });
+  if (!isDryRun) log.info({}, `a clean-up deleted ${formatCount(result.deleted.length, "blob")}`);
+  sendJson(res, 200, result);
 }
 
 /** `GET /blobs/?after=&limit=` */
@@ -35,6 +62,7 @@ async function listBlobs(context: OperatorContext, req: Request, res: Response):
 /** `POST /blobs/missing/`: a backup names blobs of its last snapshot that no node has listed. */
 export async function answerMissingBlobs({ lostBlobs }: OperatorContext, given: Json, res: Response): Promise<void> {
   assertKnown("field", Object.keys(given), ["keys", "accept_loss", "secret"]);
-  const givenUp = await lostBlobs.report(parseHasRequest(given), given["accept_loss"] === true, closeSignal(res));
-  sendJson(res, 200, { given_up: givenUp } satisfies MissingBlobsAnswer);
+  const acceptsLoss = given["accept_loss"] === true;
+  const { givenUp, collectedCount } = await lostBlobs.report(parseHasRequest(given), acceptsLoss, closeSignal(res));
+  sendJson(res, 200, { given_up: givenUp, collected: collectedCount } satisfies MissingBlobsAnswer);
 }

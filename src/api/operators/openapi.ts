@@ -209,6 +209,36 @@ const blobList = {
   ),
 };
 
+const jsonBody = (required: string[], properties: object) => ({
+  requestBody: {
+    required: true,
+    content: { "application/json": { schema: { type: "object", required, properties } } },
+  },
+});
+
+const cleanUpPaths = {
+  [openApiPath("clean-up")]: {
+    post: operation(
+      "beginCleanUp",
+      "Begin a clean-up, which spares the blobs that were uploaded within `older_than_ms` or are uploaded from now on",
+      { 200: { description: "All nodes take part", content: json("BegunCleanUp") } },
+      jsonBody(["older_than_ms"], { older_than_ms: size }),
+    ),
+  },
+  [openApiPath("clean-up-delete")]: {
+    post: operation(
+      "deleteUnusedBlobs",
+      "Delete blobs that the clean-up does not spare, without banning them",
+      { 200: { description: "What has happened to each blob", content: json("CleanUpResult") } },
+      jsonBody(["run", "keys"], {
+        run: text,
+        keys: { type: "array", items: key, maxItems: 1_000 },
+        dry_run: { type: "boolean" },
+      }),
+    ),
+  },
+};
+
 const backupPaths = {
   [openApiPath("backup")]: {
     get: operation(
@@ -451,6 +481,7 @@ export function openApi(version: string) {
         get: operation("listReplicas", "List the replicas of a blob", jsonResponse),
       },
       [openApiPath("blobs")]: blobList,
+      ...cleanUpPaths,
       [openApiPath("buckets")]: {
         get: operation("listBuckets", "List buckets", {
           200: { description: "All buckets that the request may read", content: json("Buckets") },

@@ -59,6 +59,14 @@ export const RESPONSES = {
       "`next`: the value of `after` for the next page. A page before the last may be short, or even empty.",
     ),
   ),
+  BegunCleanUp: v.strictObject({ run: v.string() }),
+  CleanUpResult: v.pipe(
+    v.strictObject({
+      deleted: v.array(key),
+      kept: v.array(v.strictObject({ key, reason: v.picklist(["recent", "object", "unreadable"]) })),
+    }),
+    v.description("`deleted`: the blobs that are not stored any more, or that a dry run would delete."),
+  ),
   StoredFile: v.pipe(
     v.strictObject({ bucket: text, name: text, size, sha1: v.pipe(text, v.regex(/^([0-9a-f]{40})?$/)) }),
     v.description("`sha1` is empty for a multipart object."),

@@ -68,6 +68,13 @@ export interface NewSnapshot {
   readonly lines: AsyncIterable<Saved>;
   readonly totals: Totals;
   readonly timeMs: number;
+  /** See `Header.collectedBlobs`. */
+  readonly collectedBlobs?: number | undefined;
+}
+
+/** Returns how many blobs of an earlier snapshot may be missing because of clean-ups. */
+export function collectedSince(before: Partial<Header>, now: NewSnapshot): number {
+  return Math.max(0, (now.collectedBlobs ?? 0) - (before.collectedBlobs ?? 0));
 }
 
 export interface Comparison {
@@ -99,19 +106,21 @@ export function mayHaveShrunk(
 /**
  * Compares by object key. Objects that have expired or were evicted do not count. New objects replace missing ones of
  * the same bucket, as when an application rotates its keys, and new buckets replace deleted ones. Otherwise, growth
- * hides no loss in another bucket.
+ * hides no loss in another bucket. `collectedCount` missing blobs do not count either.
  */
-export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
+export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot, collectedCount = 0): Promise<Comparison> {
   const current = new ListingCursor(versionsIn(now.lines));
   const settings = new Map<string, BucketSettings>();
   const losses = new Losses();
   const changes = new Losses();
   const bucketsBefore = new Map<string, Amount>();
   let isSameCluster = false;
+  let excusedCount = 0;
   for await (const saved of before) {
     if (saved.kind === "bucket") settings.set(saved.bucket, saved.settings);
     if (saved.kind === "blob") {
       const nowBytes = now.totals.blobs.has(keyOfHex(saved.blob)) ? 0 : null;
+      if (nowBytes === null && excusedCount++ < collectedCount) continue;
       losses.add(BLOBS, 0, nowBytes);
       changes.add(BLOBS, 0, nowBytes);
     }

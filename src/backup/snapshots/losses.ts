@@ -5,7 +5,7 @@ import { quoted } from "../../core/printable.ts";
 import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import type { CatalogEntry } from "./catalog.ts";
-import { compare, mayHaveShrunk, type NewSnapshot } from "./comparison.ts";
+import { collectedSince, compare, mayHaveShrunk, type NewSnapshot } from "./comparison.ts";
 
 /** Returns the number of the last snapshot that was made with `--accept-loss`, even if it was pruned, or 0. */
 export function lastAcceptedNumber(own: readonly CatalogEntry[]): number {
@@ -64,9 +64,10 @@ export async function findMuchLarger(
   return undefined;
 }
 
-async function hasShrunkSince(target: Target, { name }: CatalogEntry, now: NewSnapshot): Promise<boolean> {
+async function hasShrunkSince(target: Target, before: CatalogEntry, now: NewSnapshot): Promise<boolean> {
+  const { name } = before;
   for await (const _line of readSnapshot(target, name)); // verifies the checksum before any line is used
-  return (await compare(readSnapshot(target, name), now)).hasShrunk;
+  return (await compare(readSnapshot(target, name), now, collectedSince(before, now))).hasShrunk;
 }
 
 /** Returns the last snapshot that noticed a second writer, unless an operator has accepted that. */

@@ -82,7 +82,8 @@ export class Offers {
       return reader;
     };
     try {
-      const now = { lines: { [Symbol.asyncIterator]: open }, totals, timeMs: changeMs(last) };
+      const collectedBlobs = own.find(({ name }) => name === state.snapshot)?.collectedBlobs;
+      const now = { lines: { [Symbol.asyncIterator]: open }, totals, collectedBlobs, timeMs: changeMs(last) };
       return (await findMuchLarger(this.target, own, now, state.snapshot)) !== undefined;
     } finally {
       for (const reader of readers) await reader.return(undefined);

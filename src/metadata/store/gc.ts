@@ -32,6 +32,7 @@ import { readRecord } from "./record-rows.ts";
 import { end, rowOf } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { GONE, LIVE, OPEN, STATES, type VersionRow } from "./stored-row.ts";
+import { hasTombstonesBefore, removeTombstonesBefore } from "./tombstones.ts";
 import { expanded, joinVector, vectorsFor } from "./version-vectors.ts";
 import { noteRemoval } from "./versions/erasure.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
@@ -48,7 +49,7 @@ export const DELETED_BLOBS = collection("blobs/", {});
  */
 const LEFTOVERS = "(leftovers)";
 
-/** Deleted replicas may reappear after disk corruption, so their hashes are remembered for this long. */
+/** Deleted replicas may reappear after disk corruption or on an old disk, so their hashes are remembered this long. */
 const DELETED_BLOBS_KEEP_MS = 90 * 86_400_000;
 const OLD_DELETIONS = "SELECT key FROM deleted_blobs WHERE since_ms < ? LIMIT ?";
 
@@ -322,11 +323,14 @@ export function hasDeletedBlobs(db: SqliteFile): boolean {
 
 /** Whether `forgetOldDeletions` has anything to do. */
 export function hasOldDeletions(db: SqliteFile, nowMs: number): boolean {
-  return db.get(OLD_DELETIONS, nowMs - DELETED_BLOBS_KEEP_MS, 1) !== undefined;
+  const beforeMs = nowMs - DELETED_BLOBS_KEEP_MS;
+  return db.get(OLD_DELETIONS, beforeMs, 1) !== undefined || hasTombstonesBefore(db, beforeMs);
 }
 
 export function forgetOldDeletions(db: SqliteFile, nowMs: number, limit: number): void {
-  db.run(`DELETE FROM deleted_blobs WHERE key IN (${OLD_DELETIONS})`, nowMs - DELETED_BLOBS_KEEP_MS, limit);
+  const beforeMs = nowMs - DELETED_BLOBS_KEEP_MS;
+  db.run(`DELETE FROM deleted_blobs WHERE key IN (${OLD_DELETIONS})`, beforeMs, limit);
+  removeTombstonesBefore(db, beforeMs, limit);
 }
 
 /** Yields those of `deletedByKey` that have changed after a position, and null after each batch of changes. */

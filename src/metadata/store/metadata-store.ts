@@ -113,7 +113,7 @@ export class MetadataStore {
   private lastMs = 0;
   private readonly uploadWrites = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
   /** Caches what every upload reads. Any write that is not part of an upload clears it. */
-  private known: { hasDeletedBlobs?: boolean; greatestId?: string } = {};
+  private known: { hasDeletedBlobs?: boolean; hasTombstones?: boolean; greatestId?: string } = {};
 
   constructor(options: MetadataStoreOptions, table: MetadataTable, writer?: TableWriter, walIndex?: WalIndex) {
     this.options = options;
@@ -494,6 +494,12 @@ export class MetadataStore {
   deletionOf(blobHash: Key): Deletion | null {
     this.known.hasDeletedBlobs ??= this.table.hasDeletedBlobs();
     return this.known.hasDeletedBlobs ? this.table.deletionOf(blobHash) : null;
+  }
+
+  /** Returns the number of the clean-up that has collected a standalone blob, or null. */
+  tombstoneOf(blobHash: Key): number | null {
+    this.known.hasTombstones ??= this.table.hasTombstones();
+    return this.known.hasTombstones ? this.table.tombstoneOf(blobHash) : null;
   }
 }
 

@@ -19,6 +19,7 @@ import { hasCollectedBlobs } from "./revived-blobs.ts";
 import * as rowRepair from "./row-repair.ts";
 import { FORMAT, HALF_APPLIED_FORMAT, SCHEMA } from "./schema.ts";
 import { SqliteFile, type SqliteFileOptions } from "./sqlite-file.ts";
+import * as tombstones from "./tombstones.ts";
 import * as vectors from "./version-vectors.ts";
 import { rearrangedBy } from "./versions/current-version.ts";
 import * as erasure from "./versions/erasure.ts";
@@ -39,6 +40,7 @@ const QUERIES = {
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(gc, "deletionOf", "nextDeletedBlob", "hasDeletedBlobs", "hasOldDeletions", "bansSince"),
+  ...pick(tombstones, "hasTombstones", "tombstoneOf"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "knownSinceMs", "bornMs"),
   ...pick(outgoing, "answer", "changes"),
   ...pick(rowRepair, "page", "isDamaged"),
@@ -99,6 +101,9 @@ const DESPITE_BACKLOG: ReadonlySet<string> = new Set<keyof typeof QUERIES>([
   "hasDeletedBlobs",
   "isDeleted",
   "deletionOf",
+  // No backlog changes these.
+  "hasTombstones",
+  "tombstoneOf",
   // No answer depends on these.
   "greatestId",
   "leastUsedMs",

@@ -14,6 +14,7 @@ import { restoreDamaged } from "./row-repair.ts";
 import { leavingRoomForCheckpoint, requireRoom } from "./row-space.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
+import { addTombstones, removeTombstones } from "./tombstones.ts";
 import { retire } from "./version-vectors.ts";
 import { finishErasure, vacuum } from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
@@ -114,6 +115,8 @@ export const WRITES = {
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
   forgetOldDeletions: write(gc.forgetOldDeletions, LONG, LOCAL),
+  addTombstones: write(addTombstones, LONG, LOCAL, ANY_TIME),
+  removeTombstones: write(removeTombstones, LONG, LOCAL, ANY_TIME),
   reviveBlobs: write(reviveBlobs, LOCAL),
   requireRoom: write(requireRoom, ADDS_DATA, LOCAL, ANY_TIME, { renewsToken: false }),
   resizeLog: write(resizeLog, LONG, LOCAL, ANY_TIME, { renewsToken: false }),

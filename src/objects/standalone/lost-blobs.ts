@@ -10,6 +10,7 @@ import { findLacks, type Lack, membersState, pauseMsAfter } from "../../repair/l
 import { END_BYTES, endsWithFooter } from "../../replica/footer.ts";
 import type { Backend } from "../../storage/backend.ts";
 import type { Uses } from "../services.ts";
+import type { CollectedBlobs } from "./clean-up/collected-blobs.ts";
 import type { LossRecords } from "./loss-records.ts";
 
 const BATCH_COUNT = 200;
@@ -21,6 +22,7 @@ export interface LostBlob {
 
 export interface LostBlobsOptions extends Uses<"metastore" | "replicator" | "view" | "clock" | "log"> {
   readonly records: LossRecords;
+  readonly collected: Pick<CollectedBlobs, "among" | "noteWitnessed">;
   readonly backend: Pick<Backend, "quarantinedKeys" | "quarantinedTails">;
   /** Changes when this node finds one of its replicas damaged or missing. */
   readonly ownLosses: () => number;
@@ -73,13 +75,19 @@ export class LostBlobs {
 
   /**
    * Takes hashes that a backup misses in the cluster. Returns those that it may drop, because an operator has deleted
-   * them or accepts their loss. Only a certain loss can be accepted.
+   * them, a clean-up has collected them, or the operator accepts their loss. Only a certain loss can be accepted.
    */
-  async report(keys: readonly Key[], acceptsLoss: boolean, signal: AbortSignal): Promise<Key[]> {
-    if (!(await this.fetchDeletions())) return [];
-    const lost = new Set((await this.lacking(keys, signal)).flatMap(({ key, state }) => (state === "lost" ? key : [])));
+  async report(keys: readonly Key[], acceptsLoss: boolean, signal: AbortSignal) {
+    if (!(await this.fetchDeletions())) return { givenUp: [], collectedCount: 0 };
+    const collected = await this.options.collected.among(keys, signal);
+    const lacking = await this.lacking(
+      keys.filter((key) => !collected.has(key)),
+      signal,
+    );
+    const lost = new Set(lacking.flatMap(({ key, state }) => (state === "lost" ? key : [])));
     if (lost.size > 0) await (acceptsLoss ? this.acceptLoss(lost) : this.noteLoss(lost));
-    return keys.filter((key) => this.isGivenUp(key) || (acceptsLoss && lost.has(key)));
+    const givenUp = keys.filter((key) => collected.has(key) || this.isGivenUp(key) || (acceptsLoss && lost.has(key)));
+    return { givenUp, collectedCount: collected.size };
   }
 
   /**
@@ -87,6 +95,7 @@ export class LostBlobs {
    * given up has come back then, in whichever way, and its next loss must be reported again. Never rejects.
    */
   noteWitnessed(keys: readonly Key[]): Promise<void> {
+    this.options.collected.noteWitnessed(keys);
     return this.tryToRecord(keys, (some) => this.options.records.forgetAccepted(some));
   }
 
@@ -137,14 +146,15 @@ export class LostBlobs {
     );
   }
 
-  /** Returns the blobs without a replica, except those that were given up. */
+  /** Returns the blobs without a replica, except those that were given up or collected. */
   private async lacking(keys: readonly Key[], signal: AbortSignal): Promise<LostBlob[]> {
-    const { view, clock } = this.options;
+    const { view, clock, collected } = this.options;
     const pacer = new Pacer(clock, signal);
     const found: LostBlob[] = [];
     for (let at = 0; at < keys.length; at += BATCH_COUNT) {
       const wanted = keys.slice(at, at + BATCH_COUNT).filter((key) => !this.isGivenUp(key));
       const suspects = await findLacks(view(), wanted, signal);
+      for (const key of await collected.among([...suspects.keys()], signal)) suspects.delete(key);
       for (const [key, state] of await findLacks(view(), [...suspects.keys()], signal)) found.push({ key, state });
       await pacer.pause();
     }

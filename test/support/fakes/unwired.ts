@@ -21,10 +21,11 @@ export const IDLE = {
     reservedBytes: () => 0,
     metadata: { isFull: false, isStuck: false },
   },
-  localPeer: { deletionOf: () => null },
+  localPeer: { deletionOf: () => null, tombstoneOf: () => null },
   sqliteFile: { onDamaged: () => undefined },
   segments: { hasRoomFor: async () => true },
   put: {
+    uses: { note: () => undefined },
     onStored: () => undefined,
     onUnderReplicated: () => undefined,
     onUnchecked: () => undefined,
@@ -34,7 +35,7 @@ export const IDLE = {
   incoming: { assertSameCluster: async () => undefined },
   feedQuery: { authorize: () => undefined },
   handover: { beginErasure: () => undefined },
-  repair: { refusals: NO_REFUSALS },
+  repair: { refusals: NO_REFUSALS, permitRepair: async () => "now" as const },
   reconcile: {
     refusals: NO_REFUSALS,
     deletionOf: () => null,

@@ -9,7 +9,9 @@ import type { ReplicaPurpose } from "../../../src/core/space-policy.ts";
 import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
 import type { Decider } from "../../../src/metadata/replication/decider.ts";
 import type { Exchange } from "../../../src/metadata/replication/exchange.ts";
+import type { CleanUp } from "../../../src/node/clean-up.ts";
 import type { Objects } from "../../../src/objects/objects.ts";
+import type { CleanUpAnswer, CleanUpRequest } from "../../../src/peer/clean-up-protocol.ts";
 import type { JournalCursor, JournalPage } from "../../../src/peer/journal-protocol.ts";
 import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "../../../src/peer/metadata-protocol.ts";
 import { type NodeOverview, type OverviewRequest, parseOverview } from "../../../src/peer/overview-protocol.ts";
@@ -22,6 +24,7 @@ import type {
   MemberRequests,
   PutReceipt,
   RemotePeer,
+  ReplicaDescription,
   ReplicaStatus,
   Vouch,
   VouchRequest,
@@ -47,6 +50,7 @@ export interface ServingNode extends Reached {
   readonly localPeer: LocalPeer;
   readonly blobs: { readonly journal: UploadJournal };
   readonly vouchServer: VouchServer;
+  readonly parts: { readonly cleanUp: CleanUp };
   readonly cluster: Cluster;
   readonly objects: Objects;
   readonly namesExchange: Exchange;
@@ -150,6 +154,14 @@ export class SimPeer implements RemotePeer, MemberRequests {
 
   readJournal(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage> {
     return this.call(async (node) => node.blobs.journal.read(after), signal);
+  }
+
+  cleanUp(request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer> {
+    return this.call((node) => node.parts.cleanUp.participant.answer(request), signal);
+  }
+
+  describe(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]> {
+    return this.call((node) => node.localPeer.describe(keys), signal);
   }
 
   keysIn(range: KeyRange, signal?: AbortSignal): Promise<KeysPage> {

@@ -1,0 +1,236 @@
+import type { Outcome } from "../campaign.ts";
+import { isGood } from "../oracle.ts";
+import type { Host } from "../sim-cluster.ts";
+import type { SimDisk } from "../sim-disk.ts";
+import { NO_FAULTS } from "../sim-network.ts";
+import { Clients } from "./clients.ts";
+import type { Content } from "./ledger.ts";
+import { Site, Violation } from "./site.ts";
+
+/** What must happen in 100 seeds. */
+export const EVENTS = [
+  "blob collected",
+  "blob kept as recent",
+  "collected blob uploaded again",
+  "clean-up finished",
+  "clean-up refused",
+  "clean-up stopped",
+  "fault: crash",
+  "fault: partition",
+  "fault: freeze",
+  "old copy returns with a collected blob",
+  "removed node returns with a collected blob",
+  "fault during a return",
+];
+
+const ROUNDS_COUNT = 3;
+const STORM_MS = 90_000;
+
+/**
+ * Clean-ups beside uploads of the same contents, with crashes, partitions and returning disks. The judge requires:
+ *
+ * - A protected blob has an intact replica at all times, and never gets 404.
+ * - Once the cluster has come to rest, no disk has a collected blob, and no node serves it.
+ * - Without faults, a clean-up finishes, and deletes the blobs that are old enough.
+ */
+export async function runCleanUp(seed: number): Promise<Outcome> {
+  const run = new Run(seed);
+  let problem: string | null = null;
+  try {
+    await run.begin();
+    for (let round = 0; round < ROUNDS_COUNT; round++) await run.round();
+  } catch (error) {
+    if (!(error instanceof Violation)) throw error;
+    problem = error.message;
+  }
+  return { problem, log: run.site.cluster.history, events: run.site.cluster.events };
+}
+
+class Run {
+  readonly site: Site;
+  private readonly clients: Clients;
+
+  constructor(seed: number) {
+    this.site = new Site(seed);
+    this.clients = new Clients(this.site);
+  }
+
+  async begin(): Promise<void> {
+    await this.site.comeToRest();
+    await this.during(this.clients.uploadAll());
+    await this.site.comeToRest();
+  }
+
+  async round(): Promise<void> {
+    const { site } = this;
+    const bringBack = site.chance(0.5) ? this.copyDisk() : await this.removeNode();
+    await this.storm();
+    await this.judgeAtRest();
+    await this.calmCleanUp();
+    await this.returnDisk(bringBack);
+    await this.judgeAtRest();
+  }
+
+  /** Uploads, downloads, clean-ups and faults at once. */
+  private async storm(): Promise<void> {
+    const { site, clients } = this;
+    const { cluster } = site;
+    const endMs = cluster.time.nowMs + STORM_MS;
+    const repeat = async (pauseMaxMs: number, work: () => unknown) => {
+      while (cluster.time.nowMs < endMs) {
+        await work();
+        await site.sleep(site.between(0, pauseMaxMs));
+      }
+    };
+    const meetBatch = (batch: readonly Content[]) => {
+      for (const content of batch.filter(() => site.chance(0.3))) {
+        void site.sleep(site.between(0, 80)).then(() => clients.upload(content));
+      }
+      for (const content of batch) void site.sleep(site.between(0, 80)).then(() => clients.download(content));
+      if (site.chance(0.15)) void site.sleep(site.between(0, 80)).then(() => this.fault());
+    };
+    if (site.chance(0.5)) Object.assign(cluster.network.faults, { loss: 0.003, duplication: 0.02, slowMs: 300 });
+    await this.during(
+      Promise.all([
+        repeat(3_000, () => clients.upload()),
+        repeat(1_000, () => clients.download()),
+        repeat(10_000, () => clients.cleanUp(site.pick([0, 2_000, 10_000, 30_000]), meetBatch)),
+        repeat(50_000, () => site.chance(0.6) && this.fault()),
+      ]),
+    );
+    await this.during(site.sleep(15_000));
+    Object.assign(cluster.network.faults, NO_FAULTS);
+  }
+
+  private fault(host = this.site.pick(this.site.members)): void {
+    const { site } = this;
+    const { cluster } = site;
+    const lastsMs = site.between(300, 12_000);
+    const kind = site.pick(["crash", "crash", "partition", "partition", "freeze"] as const);
+    cluster.count(`fault: ${kind}`);
+    cluster.say(`${kind} of ${host.uuid} for ${lastsMs} ms`);
+    if (kind === "freeze") host.run?.freeze(lastsMs);
+    else if (kind === "crash") cluster[site.pick(["kill", "powerCut"] as const)](host, "a crash", lastsMs);
+    else {
+      for (const other of cluster.hosts.filter((each) => each !== host)) {
+        cluster.network.block(host.url, other.url);
+        cluster.network.block(other.url, host.url);
+      }
+      void site.sleep(lastsMs).then(() => cluster.network.healLinks());
+    }
+  }
+
+  private async calmCleanUp(): Promise<void> {
+    const { site, clients } = this;
+    await this.during(clients.uploadAll());
+    await site.comeToRest();
+    await this.during(site.sleep(60_000));
+    if (!(await this.during(clients.cleanUp(10_000, () => undefined)))) {
+      throw new Violation("a clean-up does not finish without faults");
+    }
+    const collectedCount = site.ledger.inState("collected").length;
+    if (collectedCount < site.ledger.contents.size / 2) {
+      throw new Violation(`a clean-up without faults has collected only ${collectedCount} blobs`);
+    }
+  }
+
+  /** Takes a copy of a disk, and returns the function that puts it back. */
+  private copyDisk(): () => Host {
+    const { site } = this;
+    const host = site.pick(site.members);
+    site.cluster.powerCut(host, "to copy its disk", 500);
+    const copy = host.disk;
+    host.disk = copy.crash(site.random);
+    return () => {
+      site.cluster.kill(host, "an old copy of its disk is put back", 500);
+      host.disk = copy.crash(site.random);
+      this.countReturn("old copy", copy);
+      return host;
+    };
+  }
+
+  /** Removes a node from the members, and returns the function that starts it again. */
+  private async removeNode(): Promise<() => Host> {
+    const { site } = this;
+    const { cluster } = site;
+    const host = site.pick(site.members);
+    host.retired = true;
+    cluster.kill(host, "it is removed", Number.POSITIVE_INFINITY);
+    await this.during(site.sleep(30_000));
+    await this.during(Promise.all(cluster.running().map((run) => run.cluster.forget(host.uuid))));
+    await site.comeToRest();
+    return () => {
+      Object.assign(host, { retired: false, startAtMs: 0 });
+      this.countReturn("removed node", host.disk);
+      return host;
+    };
+  }
+
+  private countReturn(what: string, disk: SimDisk): void {
+    const { ledger, cluster } = this.site;
+    const hasCollected = ledger.inState("collected").some(({ blob }) => isGood(disk, blob));
+    if (hasCollected) cluster.count(`${what} returns with a collected blob`);
+  }
+
+  /** Clients upload collected contents again, and download them, while the old disk catches up. */
+  private async returnDisk(bringBack: () => Host): Promise<void> {
+    const { site, clients } = this;
+    await site.comeToRest();
+    const host = bringBack();
+    const requests = site.ledger.inState("collected").map(async (content) => {
+      await site.sleep(site.between(0, 8_000));
+      await (site.chance(0.3) ? clients.upload(content) : clients.download(content));
+    });
+    if (site.chance(0.4)) {
+      await this.during(site.sleep(site.between(500, 6_000)));
+      site.cluster.count("fault during a return");
+      const faulty = site.chance(0.6) ? host : site.pick(site.members);
+      const runBefore = host.run;
+      this.fault(faulty);
+      // After a second start, the node can't tell its old replicas from uploads, and must keep them.
+      if (host.run !== runBefore) this.excuseReplicasOn(host.disk);
+    }
+    await this.during(Promise.all(requests));
+  }
+
+  private excuseReplicasOn(disk: SimDisk): void {
+    for (const content of this.site.ledger.inState("collected")) if (isGood(disk, content.blob)) content.state = "open";
+  }
+
+  private async judgeAtRest(): Promise<void> {
+    const { site, clients } = this;
+    await site.comeToRest();
+    await this.during(site.sleep(30_000));
+    for (const { blob } of site.ledger.inState("collected")) {
+      const holder = site.members.find(({ run }) => run?.known.has(blob.key));
+      if (holder) throw new Violation(`the collected blob ${blob.key} is back on ${holder.uuid}`);
+    }
+    const downloads = site.cluster.running().flatMap((run) =>
+      [...site.ledger.contents.values()].map(async (content) => {
+        const expected = { protected: "served", collected: "absent", open: undefined }[content.state];
+        const answer = await clients.download(content, run);
+        if (!expected || answer === expected) return;
+        clients.problem ??= `the ${content.state} blob ${content.blob.key} is ${answer} at ${run.uuid}`;
+      }),
+    );
+    await this.during(Promise.all(downloads));
+  }
+
+  /** Lets time pass until the work has ended, and looks at the disks meanwhile. */
+  private async during<T>(work: Promise<T>): Promise<T> {
+    const { cluster, ledger } = this.site;
+    const progress = { hasEnded: false };
+    const end = () => {
+      progress.hasEnded = true;
+    };
+    work.then(end, end);
+    while (!progress.hasEnded) {
+      await cluster.pass(250);
+      const isStored = ({ blob }: Content) => this.site.members.some(({ disk }) => isGood(disk, blob));
+      const missing = ledger.inState("protected").find((content) => !isStored(content));
+      if (missing) throw new Violation(`the protected blob ${missing.blob.key} has no replica`);
+      if (this.clients.problem) throw new Violation(this.clients.problem);
+    }
+    return work;
+  }
+}
