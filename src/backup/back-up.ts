@@ -85,7 +85,7 @@ async function whileLocked<T>(options: BackupOptions, clock: Clock, work: (lock:
 }
 
 function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInfo): Promise<BackupResult> {
-  const { cask, target, onNote } = options;
+  const { cask, target } = options;
   return ClusterLists.use(cask, async (lists) => {
     const catalog = await readCatalogToExtend(options);
     const ownCluster = await findOwnCluster({ cask, volumes }, catalog);
@@ -108,10 +108,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       unverified = reason;
     });
     const lost = await lists.lost();
-    const isAccepted = options.acceptsLoss === true && unverified === undefined;
-    if (options.acceptsLoss && !isAccepted) {
-      onNote?.("--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed");
-    }
+    const isAccepted = acceptsLoss(options, unverified);
     const newlyCollected = await keepMissingBlobs(blobs, {
       ...options,
       target: cached,
@@ -154,6 +151,16 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       ...(unverified && { unverified }),
     };
   });
+}
+
+/** `unverified`: why the listing of blobs may be incomplete. */
+function acceptsLoss(options: BackupOptions, unverified: string | undefined): boolean {
+  if (!options.acceptsLoss) return false;
+  if (unverified === undefined) return true;
+  options.onNote?.(
+    "--accept-loss was ignored, because too few nodes responded. Repeat it when they are back or removed",
+  );
+  return false;
 }
 
 async function readCatalogToExtend({ target, onNote, knownSnapshots }: BackupOptions): Promise<CatalogEntry[]> {

@@ -1,6 +1,7 @@
 import { createReadStream, fstatSync, statSync } from "node:fs";
 import type { BlobEntry, Cask } from "../client/cask-on-node.ts";
 import type { CleanUp, KeptBlob } from "../client/clean-up.ts";
+import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { CaskError } from "../core/errors.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { hexOf, type Key } from "../core/key.ts";
@@ -32,6 +33,8 @@ type Tally = Record<"listed" | "unused" | "deleted" | KeptBlob["reason"], Amount
 
 /** `cask gc`. It lists the blobs once to count them and again to delete them, so it holds only the list in memory. */
 export async function collectGarbage(cask: Cask, terminal: Terminal, options: GcOptions): Promise<void> {
+  const clock = new SystemClock();
+  const begunMs = clock.nowMs();
   const olderThanMs = parseDuration(options.olderThan);
   if (!(olderThanMs >= 0)) {
     throw new CaskError("BAD_REQUEST", "--older-than: expected a time with its unit, such as 30m, 1h or 2d");
@@ -40,8 +43,10 @@ export async function collectGarbage(cask: Cask, terminal: Terminal, options: Gc
   if (hashes.count === 0) {
     throw new CaskError("BAD_REQUEST", "nothing was deleted, because the list is empty. Check the query that makes it");
   }
-  const cleanUp = await begin(cask, { olderThanMs, writtenMs });
-  const pass = { cask, terminal, cleanUp, hashes };
+  // The age limit counts from the start of the command, because a query that feeds it may take long.
+  const limitMs = olderThanMs + clock.nowMs() - begunMs;
+  const cleanUp = await begin(cask, { limitMs, listAgeMs: writtenMs === undefined ? 0 : clock.wallMs() - writtenMs });
+  const pass = { cask, terminal, cleanUp, hashes, clock };
 
   const found = await passOverBlobs(pass, options.dryRun ? "show" : "count");
   const missingCount = hashes.count - found.listed.count;
@@ -76,15 +81,10 @@ async function readList(path: string): Promise<{ hashes: KeyTable; writtenMs: nu
   return { hashes, writtenMs: stats.isFile() ? stats.mtimeMs : undefined };
 }
 
-/**
- * The age limit counts from the start of the command, because a query that feeds it may take long. A list can't name
- * what was uploaded after it was written, so that stays too, however old the list is.
- */
-async function begin(cask: Cask, list: { olderThanMs: number; writtenMs: number | undefined }): Promise<CleanUp> {
-  const limitMs = Math.ceil(list.olderThanMs + 1_000 * process.uptime());
-  const listAgeMs = Math.ceil(Date.now() - (list.writtenMs ?? Date.now()));
+/** A list can't name what was uploaded after it was written, so that stays too, however old the list is. */
+async function begin(cask: Cask, { limitMs, listAgeMs }: { limitMs: number; listAgeMs: number }): Promise<CleanUp> {
   try {
-    return await cask.beginCleanUp({ olderThanMs: Math.max(limitMs, listAgeMs) });
+    return await cask.beginCleanUp({ olderThanMs: Math.ceil(Math.max(limitMs, listAgeMs)) });
   } catch (error) {
     if (listAgeMs <= limitMs || !(error instanceof CaskError)) throw error;
     const advice = "The list is older than --older-than, so export it again first";
@@ -97,13 +97,14 @@ interface Pass {
   readonly terminal: Terminal;
   readonly cleanUp: CleanUp;
   readonly hashes: KeyTable;
+  readonly clock: Clock;
 }
 
 async function passOverBlobs(pass: Pass, action: "count" | "show" | "delete"): Promise<Tally> {
   const { cask, terminal, cleanUp, hashes } = pass;
   const none = () => ({ count: 0, bytes: 0 });
   const tally = { listed: none(), unused: none(), deleted: none(), recent: none(), object: none(), unreadable: none() };
-  const reportProgress = progressReporter(terminal, action === "delete" ? "deleting" : "counting");
+  const reportProgress = progressReporter(pass, action === "delete" ? "deleting" : "counting");
   let batch = new Map<string, number>();
   let batchBytes = 0;
 
@@ -139,11 +140,11 @@ async function passOverBlobs(pass: Pass, action: "count" | "show" | "delete"): P
 }
 
 /** Hashes are uniformly distributed, and listed in order, so the last one tells how far a pass has got. */
-function progressReporter(terminal: Terminal, activity: string): (last: BlobEntry) => void {
-  let reportedMs = performance.now();
+function progressReporter({ terminal, clock }: Pass, activity: string): (last: BlobEntry) => void {
+  let reportedMs = clock.nowMs();
   return ({ key }) => {
-    if (performance.now() < reportedMs + PROGRESS_EVERY_MS) return;
-    reportedMs = performance.now();
+    if (clock.nowMs() < reportedMs + PROGRESS_EVERY_MS) return;
+    reportedMs = clock.nowMs();
     const share = Number.parseInt(hexOf(key as Key).slice(0, 4), 16) / 0x1_0000;
     terminal.note(`${activity}: ${Math.floor(100 * share)} %`);
   };

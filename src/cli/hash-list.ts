@@ -11,8 +11,9 @@ const LINE_MAX_CHARS = 1_000;
 const SHOWN_CHARS = 60;
 
 /**
- * Reads one hash from each line, as databases export them. It needs about 30 bytes for each. Rejects with BAD_REQUEST at
- * the first line that is neither a hash nor empty, because a failed query often leaves its error message in the list.
+ * Reads one hash from each line, as databases export them. It needs about 30 bytes for each. Rejects with BAD_REQUEST
+ * at the first line that is neither a hash nor empty, because a failed query often leaves its error message in the
+ * list.
  */
 export async function readHashList(chunks: AsyncIterable<Uint8Array>, name: string): Promise<KeyTable> {
   const hashes = new KeyTable();

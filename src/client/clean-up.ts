@@ -39,7 +39,9 @@ export class CleanUp {
     this.run = run;
   }
 
-  /** With `dryRun`, it deletes nothing, and returns what would happen. Rejects with DONT_KNOW unless all nodes respond. */
+  /**
+   * With `dryRun`, it deletes nothing, and returns what would happen. Rejects with DONT_KNOW unless all nodes respond.
+   */
   async delete(
     keys: readonly string[],
     { dryRun = false, signal }: { readonly dryRun?: boolean; readonly signal?: AbortSignal } = {},

@@ -23,7 +23,9 @@ const BULKY_MIN_BYTES = 64 * KIB;
  */
 const STATUS_MAX_AGE_MS = 250;
 
-/** `later`: it is not known yet whether the blob should exist. `deleted`: it should not, and the own replica is gone. */
+/**
+ * `later`: it is not known yet whether the blob should exist. `deleted`: it should not, and the own replica is gone.
+ */
 export type RepairPermit = "now" | "later" | "deleted";
 
 export interface RepairOptions extends Services {

@@ -1,9 +1,10 @@
 import type { Key } from "../core/key.ts";
 import { READ_CHUNK_BYTES } from "../core/limits.ts";
 import { releaseBuffer } from "../core/memory/buffer-pool.ts";
-import type { ReplicaDescription } from "../peer/peer.ts";
+import type { Peer, ReplicaDescription } from "../peer/peer.ts";
 import type { Backend } from "../storage/backend.ts";
 import { chunksEndWithFooter, END_BYTES, endsWithFooter } from "./footer.ts";
+import { isSmall, verifiedChunks } from "./verify.ts";
 
 /**
  * Tells from the end of a local replica what it is. Returns null if it is absent, and rejects if it can't be read. The
@@ -29,4 +30,23 @@ export async function describeReplica(
   } finally {
     await blob.close();
   }
+}
+
+/**
+ * Like `describeReplica`, for a deletion: a damaged footer would make the data of an object look like a standalone
+ * blob. Rejects with CORRUPT for a damaged replica.
+ */
+export async function describeVerified(
+  own: Pick<Peer, "get">,
+  key: Key,
+  signal: AbortSignal,
+): Promise<ReplicaDescription | null> {
+  const body = await own.get(key, undefined, signal);
+  if (!body) return null;
+  const { sizeBytes } = body;
+  if (isSmall(sizeBytes)) return { sizeBytes, isObjectData: await chunksEndWithFooter(verifiedChunks(body, key)) };
+  body.close();
+  // A holder verifies the bytes of a range.
+  const tail = await own.get(key, { start: sizeBytes - END_BYTES, end: sizeBytes - 1 }, signal);
+  return tail && { sizeBytes, isObjectData: await chunksEndWithFooter(tail.chunks).finally(() => tail.close()) };
 }

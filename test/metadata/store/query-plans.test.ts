@@ -5,6 +5,7 @@
  */
 
 import { DatabaseSync } from "node:sqlite";
+import { keyOfBytes } from "../../../src/core/key.ts";
 import { importedId } from "../../../src/metadata/foreign-ids.ts";
 import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
 import { DELETED_BUCKETS_ROW } from "../../../src/metadata/store/bucket-deletions.ts";
@@ -47,6 +48,7 @@ const JUSTIFIED: readonly { readonly why: string; readonly places: Record<string
       "changes.ts shrink": 1,
       "gc.ts endDeleteMarkers": 1,
       "horizons.ts bornMs": 1,
+      "tombstones.ts hasTombstones": 1,
     },
   },
   {
@@ -150,6 +152,9 @@ function runBackgroundWork(): void {
   table.beginRemoval(0, 99, nowMs);
   table.endRemoval(table.beginRemoval(nowMs, 99).map(({ id }) => id));
   table.purge(nowMs, table.versionVector(), 9);
+  table.addTombstones([keyOfBytes(Buffer.from("collected"))], 1);
+  table.hasOldDeletions(nowMs);
+  table.forgetOldDeletions(nowMs, 9);
 }
 
 function runReplication(): void {

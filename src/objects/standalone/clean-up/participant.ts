@@ -1,13 +1,10 @@
-import { getVerifiedRange } from "../../../blobs/verified-range.ts";
 import { forEachOf } from "../../../core/async/concurrently.ts";
 import { Semaphore } from "../../../core/async/semaphore.ts";
 import { formatSeconds } from "../../../core/format.ts";
 import type { Key } from "../../../core/key.ts";
-import { releaseBuffer } from "../../../core/memory/buffer-pool.ts";
 import type { CleanUpAnswer, CleanUpRequest, Verdict } from "../../../peer/clean-up-protocol.ts";
-import { chunksEndWithFooter, END_BYTES, endsWithFooter } from "../../../replica/footer.ts";
+import { describeVerified } from "../../../replica/describe.ts";
 import type { LocalPeer } from "../../../replica/local-peer.ts";
-import { isSmall, readVerified } from "../../../replica/verify.ts";
 import type { Backend } from "../../../storage/backend.ts";
 import type { BlobCache } from "../../../storage/blob-cache.ts";
 import type { Inventory } from "../../../storage/inventory.ts";
@@ -109,28 +106,16 @@ export class Participant {
     return verdicts;
   }
 
-  /** The bytes are verified, because a damaged footer would make the data of an object look like a standalone blob. */
   private async readVerdict(key: Key, signal: AbortSignal): Promise<Verdict> {
-    const { localPeer } = this.options;
-    const body = await localPeer.get(key, undefined, signal);
-    if (!body) return "absent";
-    const { sizeBytes } = body;
-    if (isSmall(sizeBytes)) {
-      const bytes = await readVerified(body, key);
-      const hasFooter = endsWithFooter(bytes);
-      releaseBuffer(bytes);
-      return hasFooter ? "object" : "unused";
-    }
-    body.close();
-    const tail = await getVerifiedRange(localPeer, key, { start: sizeBytes - END_BYTES, end: sizeBytes - 1 }, signal);
-    if (!tail) return "absent";
-    return (await chunksEndWithFooter(tail.chunks).finally(() => tail.close())) ? "object" : "unused";
+    const description = await describeVerified(this.options.localPeer, key, signal);
+    if (!description) return "absent";
+    return description.isObjectData ? "object" : "unused";
   }
 
   /**
-   * Deletes the replicas that were not used since a monotonic time, and returns those that are gone. The tombstones come
-   * first, so that a crash never makes a collected blob look lost. Meanwhile the blobs count as in transit, so that
-   * repair does not send them to the members that are faster.
+   * Deletes the replicas that were not used since a monotonic time, and returns those that are gone. The tombstones
+   * come first, so that a crash never makes a collected blob look lost. Meanwhile the blobs count as in transit, so
+   * that repair does not send them to the members that are faster.
    */
   async deleteUnused(keys: readonly Key[], { run, cutoffMs }: { run: number; cutoffMs: number }): Promise<Set<Key>> {
     const { metastore, localPeer, inventory, backend, cache } = this.options;

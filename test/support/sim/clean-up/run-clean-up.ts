@@ -18,6 +18,7 @@ export const EVENTS = [
   "fault: crash",
   "fault: partition",
   "fault: freeze",
+  "fault: all nodes crash",
   "old copy returns with a collected blob",
   "removed node returns with a collected blob",
   "fault during a return",
@@ -95,11 +96,17 @@ class Run {
         repeat(3_000, () => clients.upload()),
         repeat(1_000, () => clients.download()),
         repeat(10_000, () => clients.cleanUp(site.pick([0, 2_000, 10_000, 30_000]), meetBatch)),
-        repeat(50_000, () => site.chance(0.6) && this.fault()),
+        repeat(50_000, () => site.chance(0.6) && (site.chance(0.2) ? this.crashAll() : this.fault())),
       ]),
     );
     await this.during(site.sleep(15_000));
     Object.assign(cluster.network.faults, NO_FAULTS);
+  }
+
+  private crashAll(): void {
+    const { cluster, members } = this.site;
+    cluster.count("fault: all nodes crash");
+    for (const host of members) cluster.powerCut(host, "of all machines", 500);
   }
 
   private fault(host = this.site.pick(this.site.members)): void {

@@ -25,6 +25,7 @@ export class Site {
       filesKeepMs: 2_000,
       usesTable: false,
       segments: { segmentBlobMaxBytes: 4_096 },
+      variables: { CASK_CACHE_BYTES: "1MiB" },
     };
     const maxReplication = seed % 2 === 0 ? settings.replication : undefined;
     this.cluster = new SimCluster({ seed, nodes: 3 + (seed % 3), settings: { ...settings, maxReplication } });

@@ -23,6 +23,7 @@ export const WITHOUT_CASE: Readonly<Record<string, readonly string[]>> = {
     "POST /blobs/missing/",
     "PUT /backup/<key>/",
   ],
+  "The campaign clean-up judges it beside uploads.": ["POST /blobs/clean-up/", "POST /blobs/clean-up/delete/"],
   "It operates the cluster, and changes no object, bucket or access key.": [
     "POST /heartbeat/",
     "POST /webhooks/",

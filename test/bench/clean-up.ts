@@ -1,0 +1,82 @@
+/**
+ * `npm run campaign bench-clean-up [-- --counts 100000,1000000 --bytes 1024]`: lets `cask gc` delete half of the blobs
+ * of one node, for stores of several sizes. Prints the time for each blob, and the peak memory of the node and of the
+ * command. It needs Linux.
+ */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { parseArgs } from "node:util";
+import { Cask } from "../../src/client/cask-on-node.ts";
+import type { StatusOfAll } from "../../src/protocol/status.ts";
+import { until } from "../support/processes/processes.ts";
+import { fillFolder } from "./fill-folder.ts";
+import { type Server, startNode } from "./servers.ts";
+import { cpuSeconds } from "./wrk.ts";
+
+const TOKEN = "secret-of-the-operator";
+
+const { values: options } = parseArgs({
+  options: { counts: { type: "string", default: "100000,1000000" }, bytes: { type: "string", default: "1024" } },
+});
+
+for (const count of options.counts.split(",").map(Number)) {
+  const folder = mkdtempSync(join(tmpdir(), "cask-clean-up-"));
+  try {
+    const root = join(folder, "data");
+    await fillFolder(root, { count, bytes: Number(options.bytes), say: () => undefined });
+    // With ample memory, V8 lets garbage pile up, which would hide what the clean-up holds.
+    const settings = {
+      CASK_MEMORY: "384MiB",
+      CASK_DISK_BACKEND_ROOT: root,
+      CASK_ACCESS_KEYS: `operator:${TOKEN}:admin`,
+    };
+    const server = await startNode({ name: "node", main: "dist/main.js", folder, settings });
+    await measure(server, count, join(folder, "used.txt")).finally(() => server.stop());
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+async function measure(server: Server, count: number, list: string): Promise<void> {
+  const cask = new Cask({ nodes: server.url, token: TOKEN });
+  const hasCounted = async () => (await cask.requests.json<StatusOfAll>("/status/?notices")).blobs?.count !== undefined;
+  await cask.requests.send("/workers/scrub/pause/", { method: "POST" });
+  await until("the node has counted its blobs", hasCounted);
+  let listedCount = 0;
+  for await (const { key } of cask.blobs()) if (listedCount++ % 2 === 0) appendFileSync(list, `${key}\n`);
+
+  const nodePid = server.pids[0] as number;
+  const nodeBeforeMib = residentMib(nodePid);
+  const peaks = { node: 0, command: 0 };
+  const begunMs = performance.now();
+  const cpuBefore = cpuSeconds(server.pids);
+  const args = ["dist/cli/cask.js", "gc", "--keep", list, "--older-than", "0s", "--yes", "--json"];
+  const env = { CASK_URL: server.url, CASK_TOKEN: TOKEN };
+  const command = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "ignore"] });
+  const sampling = setInterval(() => {
+    peaks.node = Math.max(peaks.node, residentMib(nodePid));
+    if (command.exitCode === null) peaks.command = Math.max(peaks.command, residentMib(command.pid as number));
+  }, 50);
+  const [printed] = await Promise.all([text(command.stdout), once(command, "exit")]);
+  clearInterval(sampling);
+
+  const seconds = (performance.now() - begunMs) / 1_000;
+  const cpuUs = (1e6 * (cpuSeconds(server.pids) - cpuBefore)) / count;
+  assert.equal(JSON.parse(printed).deleted.count, Math.floor(count / 2));
+  console.log(`${count} blobs: ${seconds.toFixed(1)} s, ${((1e6 * seconds) / count).toFixed(0)} µs for each`);
+  console.log(
+    `  the node: ${cpuUs.toFixed(0)} µs of CPU time for each, ${nodeBeforeMib} MiB before, peak ${peaks.node} MiB`,
+  );
+  console.log(`  the command: peak ${peaks.command} MiB`);
+}
+
+/** A process that has just ended has none. */
+function residentMib(pid: number): number {
+  const [, kib = 0] = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
+  return Math.round(Number(kib) / 1_024);
+}
