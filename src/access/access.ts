@@ -106,6 +106,11 @@ export class Access {
     return this.isOpen || this.anonymousKey?.buckets === null;
   }
 
+  /** Whether anonymous requests may read all blobs. */
+  get areBlobsPublic(): boolean {
+    return this.isPublic || this.anonymousKey?.only === "blobs";
+  }
+
   get closedBecause(): string | null {
     if (!this.isOpen || !this.options.stored.hasAny) return this.options.closedBecause();
     return "the cluster has stored access keys, but this node has no CASK_ACCESS_KEYS: set it, or remove them with `cask key remove`";
@@ -402,7 +407,8 @@ function refusalOf(
   if (!key || key.name === ANONYMOUS || isLoggedInPage(req)) {
     return new CaskError("UNAUTHORIZED", `send an access key with ${needed}, as a bearer token or a password`);
   }
-  return new CaskError("FORBIDDEN", `the access key ${session?.id ?? key.name} does not have ${needed}`);
+  const lack = key.only ? `may only ${key.right === "read" ? "read" : "read and write"} ${key.only}` : `does not have ${needed}`;
+  return new CaskError("FORBIDDEN", `the access key ${session?.id ?? key.name} ${lack}`);
 }
 
 /** Parses basic authentication or a bearer token, which has no user name. Returns null for anything else. */

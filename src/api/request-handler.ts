@@ -1,6 +1,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { unescape as decoded } from "node:querystring";
-import { redirect, sendRefusal } from "../console/routes.ts";
+import { pageOfPurpose, redirect, sendRefusal } from "../console/routes.ts";
 import { ANONYMOUS } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -161,7 +161,7 @@ function authorize(contexts: MainPortContexts, { req, res, found, route, fail }:
     if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
     context.access.checkRoute(req, found);
   } catch (refusal) {
-    if (redirectsToBuckets(context, req)) redirect(res, pathTo("buckets"));
+    if (opensDashboardWithKey(context, req)) redirect(res, pageOfPurpose(context.access.keyFor(req)) ?? pathTo("buckets"));
     else if (route !== "files") fail(refusal);
     else if (doubt) fail(doubt);
     else answerPublic(context, req, res, refusal).catch(fail); // the object's own ACL may allow it
@@ -190,10 +190,10 @@ function answerOtherMethod(
 }
 
 /**
- * Whether a browser opened the dashboard with a scoped access key. It is then sent to its buckets instead of being
- * refused.
+ * Whether a browser opened the dashboard with a scoped access key. It is then sent to a page that the key may open,
+ * instead of being refused.
  */
-function redirectsToBuckets({ access }: BaseContext, req: IncomingMessage): boolean {
+function opensDashboardWithKey({ access }: BaseContext, req: IncomingMessage): boolean {
   const key = access.keyFor(req);
   return req.method === "GET" && req.url === "/" && wantsPage(req) && key !== null && key.name !== ANONYMOUS;
 }
@@ -214,8 +214,8 @@ export function fastPathOf(context: BlobContext): ServerOptions["fastPath"] {
   const { get, foreground, metrics, traffic, writeTimeoutMs, access } = context;
   // The fast path checks no credentials, so it needs public access. That is checked again for each request, because
   // access keys may change.
-  if (!access.isPublic) return undefined;
-  const isPublic = () => access.isPublic && access.closedBecause === null;
+  if (!access.areBlobsPublic) return undefined;
+  const isPublic = () => access.areBlobsPublic && access.closedBecause === null;
   const source: FastPathSource = {
     getCached: (key) => (isPublic() ? servableBytes(context, key, get.getCached(key)) : null),
     async read(key) {

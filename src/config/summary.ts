@@ -34,5 +34,6 @@ function describeAccess(config: Config): string {
   if (keys.length === 0) return `${who}, and everybody may read and write without an access key`;
   const anonymous = keys.find(({ name }) => name === ANONYMOUS);
   if (!anonymous) return `${who}, and clients need an access key unless a bucket is public`;
-  return `${who}, and anonymous clients have the permission "${anonymous.right}" for ${anonymous.buckets?.join(", ") ?? "all buckets"}`;
+  const places = anonymous.only ?? anonymous.buckets?.join(", ") ?? "all buckets";
+  return `${who}, and anonymous clients have the permission "${anonymous.right}" for ${places}`;
 }

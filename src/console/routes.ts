@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Request, type Response, Router } from "express";
 import { forgetLogin, loginCookie } from "../access/logins.ts";
-import { ANONYMOUS, administersAll } from "../core/access-key.ts";
+import { type AccessKey, ANONYMOUS, administersAll } from "../core/access-key.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import type { Html } from "../http/html.ts";
@@ -80,6 +80,11 @@ function startPage(context: PageContext): string {
   return isSingleServer(context) ? pathTo("buckets") : "/";
 }
 
+/** The only page that a key for blobs or metrics may open. Undefined for other keys. */
+export function pageOfPurpose(key: AccessKey | null): string | undefined {
+  return key?.only && pathTo(key.only === "blobs" ? "upload" : "metrics");
+}
+
 async function logIn(context: ConsoleContext, req: Request, res: Response): Promise<void> {
   const fields = new URLSearchParams(await readBody(req, context));
   assertKnown("field", fields.keys(), ["name", "secret", "next"]);
@@ -90,7 +95,7 @@ async function logIn(context: ConsoleContext, req: Request, res: Response): Prom
   if (cookie)
     return redirect(
       res.setHeader("set-cookie", [cookie, context.sessions.forget()]),
-      next === "/" ? startPage(context) : next,
+      next === "/" ? (pageOfPurpose(context.access.keyOf(name)) ?? startPage(context)) : next,
     );
   context.log.warn({ from: req.socket.remoteAddress }, "refused a login: the access key or its secret is wrong");
   res.status(401).setHeader("www-authenticate", QUIET_CHALLENGE);

@@ -1,6 +1,6 @@
 import { createHmac } from "node:crypto";
 import { messageOf } from "./errors.ts";
-import type { Rights } from "./grants.ts";
+import { PURPOSES, type Rights, rightsOnlyFor } from "./grants.ts";
 
 export const RIGHTS = ["read", "write", "admin"] as const;
 
@@ -44,6 +44,7 @@ export const SECRET_MIN_CHARS = 8;
 
 /**
  * Parses `NAME:SECRET:RIGHT` or `NAME:SECRET:RIGHT:BUCKET`, separated by commas, spaces or line ends.
+ * `@blobs` or `@metrics` may stand in place of the bucket.
  * A comment begins with a `#` that follows a space or begins a line. Errors never have a secret.
  */
 export function readAccessKeys(text: string, checkBucket: (name: string) => void = () => undefined): AccessKey[] {
@@ -91,8 +92,8 @@ export const NO_KEYS = "-";
  */
 export function digestKeys(keys: readonly AccessKey[], clusterSecret: string): string {
   if (keys.length === 0) return NO_KEYS;
-  const entries = keys.map(({ name, secret, right, buckets }) =>
-    JSON.stringify([name, secret, right, buckets?.join()]),
+  const entries = keys.map(({ name, secret, right, buckets, only }) =>
+    JSON.stringify([name, secret, right, only ? `@${only}` : buckets?.join()]),
   );
   return createHmac("sha256", clusterSecret).update(entries.sort().join()).digest("base64url").slice(0, 2);
 }
@@ -101,12 +102,23 @@ function readAccessKey(entry: string): AccessKey {
   const [name = "", secret = "", right = "", bucket, ...more] = entry.split(":");
   const known = rightOf(right);
   const isSecret = name === ANONYMOUS ? secret === "" : secret.length >= SECRET_MIN_CHARS;
-  const buckets = bucket === undefined ? null : [bucket];
-  if (/^[\w.-]+$/.test(name) && isSecret && known && more.length === 0) return { name, secret, right: known, buckets };
+  if (/^[\w.-]+$/.test(name) && isSecret && known && more.length === 0) {
+    return { name, secret, ...configuredRights(name, known, bucket) };
+  }
   throw new Error(
     `expected NAME:SECRET:RIGHT or NAME:SECRET:RIGHT:BUCKET, separated by commas. RIGHT is ${RIGHTS.join(", ")}; ` +
       `a secret has at least ${SECRET_MIN_CHARS} characters, and none for the name ${ANONYMOUS}`,
   );
+}
+
+function configuredRights(name: string, right: Right, bucket: string | undefined): Rights {
+  if (!bucket?.startsWith("@")) return { right, buckets: bucket === undefined ? null : [bucket] };
+  const only = PURPOSES.find((each) => bucket === `@${each}`);
+  if (!only) throw new Error("expected a bucket, @blobs or @metrics after the right");
+  if (only === "metrics" && name === ANONYMOUS) {
+    throw new Error("to show the metrics without an access key, set CASK_PUBLIC_METRICS instead");
+  }
+  return rightsOnlyFor(only, right);
 }
 
 /** Whether the key may operate the cluster. */

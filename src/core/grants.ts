@@ -13,6 +13,10 @@ export interface Grant {
   readonly right: GrantedRight;
 }
 
+/** What an access key can be limited to, in place of buckets. */
+export const PURPOSES = ["blobs", "metrics"] as const;
+export type Purpose = (typeof PURPOSES)[number];
+
 /** What an access key may do. */
 export interface Rights {
   readonly right: Exclude<GrantedRight, "add">;
@@ -20,6 +24,8 @@ export interface Rights {
   readonly buckets: readonly string[] | null;
   /** Rights that the two fields above can't express. `buckets` is empty then. Only stored keys have them. */
   readonly grants?: readonly Grant[] | undefined;
+  /** The key is for nothing else. `buckets` is empty then, so code that ignores this field allows nothing. */
+  readonly only?: Purpose | undefined;
 }
 
 /** In place of a name: a right for any prefix is enough, because the handler checks each name. */
@@ -72,7 +78,15 @@ export function rightsFrom(grants: readonly Grant[]): Rights {
   return { right, buckets: coversAllBuckets ? null : grants.map(({ bucket }) => bucket ?? "*") };
 }
 
+/** The rights of a key for blobs or metrics only. Throws BAD_REQUEST for a right that means nothing there. */
+export function rightsOnlyFor(only: Purpose, right: GrantedRight): Rights {
+  if (right === "read" || (right === "write" && only === "blobs")) return { right, buckets: [], only };
+  const expected = only === "blobs" ? "read or write" : "read";
+  throw new CaskError("BAD_REQUEST", `right: expected ${expected} in a key for ${only} only`);
+}
+
 /** For lists of keys: each right, and where it applies. */
 export function placesByRight(key: Rights): [right: GrantedRight, places: string[]][] {
+  if (key.only) return [[key.right, [`${key.only} only`]]];
   return [...Map.groupBy(grantsOf(key), ({ right }) => right)].map(([right, grants]) => [right, grants.map(placeOf)]);
 }

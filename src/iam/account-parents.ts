@@ -7,6 +7,6 @@ export function parentOf({ account }: Pick<AccessKey, "account">, rows: readonly
 }
 
 export function inheriting(key: AccessKey, parent: AccessKey): AccessKey {
-  const { right, buckets, grants, policies } = parent;
-  return { ...key, right, buckets, ...(grants && { grants }), policies };
+  const { right, buckets, grants, only, policies } = parent;
+  return { ...key, right, buckets, ...(grants && { grants }), ...(only && { only }), policies };
 }

@@ -15,13 +15,14 @@ export function withoutSecret({
   right,
   buckets,
   grants,
+  only,
   endsMs,
   isUser,
   policies,
   isDisabled,
   account,
 }: NewKey): NewKey {
-  const limits = { ...(grants && { grants }), ...(endsMs !== undefined && { endsMs }) };
+  const limits = { ...(grants && { grants }), ...(only && { only }), ...(endsMs !== undefined && { endsMs }) };
   const state = { ...(policies && { policies }), ...(isDisabled && { isDisabled }) };
   return { name, right, buckets, ...limits, ...(isUser && { isUser }), ...state, ...(account && { account }) };
 }
@@ -36,9 +37,10 @@ export function hasState({ policies, isDisabled }: NewKey): boolean {
  * policies or was disabled when its secret was encrypted. Both can change without that, so readers try either value.
  */
 export function contextOf(key: NewKey, isRestricted = hasState(key)): string {
-  const { name, right, buckets, grants, endsMs, isUser, account } = key;
+  const { name, right, buckets, grants, only, endsMs, isUser, account } = key;
   const limits = [grants?.map((grant) => [grant.bucket, grant.prefix, grant.right]), endsMs];
-  const context = JSON.stringify([name, right, buckets, ...(grants || endsMs !== undefined ? limits : [])]);
+  const hasLimits = grants !== undefined || endsMs !== undefined;
+  const context = JSON.stringify([name, right, buckets, ...(hasLimits ? limits : []), ...(only ? [only] : [])]);
   if (account) return context + JSON.stringify([account.parent, account.parentId, account.policy]);
   const restriction = isRestricted ? " restricted" : "";
   return context + (isUser ? " user" : restriction);
@@ -73,7 +75,7 @@ function checkName({ name, isUser }: NewKey): void {
 export function checkKey(key: NewKey, needsPermissions: boolean): void {
   checkName(key);
   const grants = grantsOf(key);
-  if ((needsPermissions && grants.length === 0) || grants.length > BUCKETS_MAX_COUNT) {
+  if ((needsPermissions && grants.length === 0 && !key.only) || grants.length > BUCKETS_MAX_COUNT) {
     throw new CaskError("BAD_REQUEST", `buckets: expected 1 to ${BUCKETS_MAX_COUNT} names, or * for all`);
   }
   if (key.grants?.some(({ right }) => right === "admin")) {

@@ -153,6 +153,8 @@ export class StoredPolicies {
     if (unknown !== undefined) throw new NoSuchPolicy(unknown);
     if (names.length + keptCount > ATTACHED_MAX_COUNT)
       throw new CaskError("BAD_REQUEST", `a key has at most ${ATTACHED_MAX_COUNT} policies`);
+    if (names.length > 0 && key.only)
+      throw new CaskError("BAD_REQUEST", `${key.name} is for ${key.only} only: add a second key for the policies`);
     if (names.length > 0 && administersAll(key))
       throw new CaskError("BAD_REQUEST", `${key.name} administers the cluster, so no policy can limit it`);
   }

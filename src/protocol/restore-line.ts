@@ -2,7 +2,7 @@ import * as v from "valibot";
 import { type BucketSettings, EXPIRY_MAX_MS } from "../buckets/settings.ts";
 import { ALL_SETTINGS } from "../buckets/settings-table.ts";
 import { RIGHTS } from "../core/access-key.ts";
-import { GRANTED_RIGHTS, type Grant } from "../core/grants.ts";
+import { GRANTED_RIGHTS, type Grant, PURPOSES } from "../core/grants.ts";
 import { headers } from "../core/header-schema.ts";
 import { count, fields, listOf, mapOf, type Parsed, parserOf, text } from "../core/json.ts";
 import type { SealedKey, SealedPolicy } from "../iam/iam-records.ts";
@@ -62,6 +62,7 @@ const SEALED_KEY = fields<SealedKey>({
   right: picklist(RIGHTS),
   buckets: nullable(array(text)),
   grants: optional(array(fields<Grant>({ bucket: nullable(text), prefix: text, right: picklist(GRANTED_RIGHTS) }))),
+  only: optional(picklist(PURPOSES)),
   endsMs: optional(time),
   policies: optional(array(text)),
   isDisabled: optional(v.literal(true)),

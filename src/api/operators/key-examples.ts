@@ -2,6 +2,7 @@ import { s3AddressOf } from "../../console/routes.ts";
 import type { AccessKey } from "../../core/access-key.ts";
 import { grantsOf } from "../../core/grants.ts";
 import { quoted } from "../../core/printable.ts";
+import { pathTo } from "../../protocol/routes.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
 /** Returns lines to paste, by the name of the program. Those for S3 need CASK_S3_API_PORT. */
@@ -17,6 +18,7 @@ export function examplesFor(
   const credentials = key.isUser
     ? `-u ${quoted(`${name}:${secret}`)}`
     : `-H ${quoted(`Authorization: Bearer ${secret}`)}`;
+  if (key.only) return { curl: `curl ${credentials} ${requestOfPurpose(key, address)}` };
   const curl = `curl ${credentials} ${quoted(`${address}/files/${bucket}`)}`;
   const endpoint = s3AddressOf({ cluster, settings }, address);
   if (endpoint === null) return { curl };
@@ -35,4 +37,11 @@ rclone lsf ${quoted(`${remote}:${bucketAndPrefix}`)}`,
 });`,
     curl,
   };
+}
+
+/** The arguments of curl for what a key for blobs or metrics does. */
+function requestOfPurpose({ only, right }: AccessKey, address: string): string {
+  if (only === "metrics") return quoted(address + pathTo("metrics"));
+  if (right === "read") return quoted(address + pathTo("file", "sha1:HASH"));
+  return `-F file=@photo.png ${quoted(address + pathTo("root"))}`;
 }

@@ -8,7 +8,7 @@ import { policySections } from "../../console/keys/policies-page.ts";
 import { addressOf, sendPage } from "../../console/routes.ts";
 import type { AccessKey } from "../../core/access-key.ts";
 import { CaskError, ignoring } from "../../core/errors.ts";
-import { GRANTED_RIGHTS, grantsOf, readGrant, rightsFrom } from "../../core/grants.ts";
+import { GRANTED_RIGHTS, grantsOf, PURPOSES, type Rights, readGrant, rightsFrom, rightsOnlyFor, type GrantedRight } from "../../core/grants.ts";
 import { type Html, html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { inheriting } from "../../iam/account-parents.ts";
@@ -119,6 +119,8 @@ function withChoices(entered: Record<string, unknown>): Record<string, unknown> 
   const checked = (kind: string) =>
     Object.keys(entered).flatMap((name) => (name.startsWith(kind) ? name.slice(kind.length) : []));
   if (given["key_secret"] === "") delete given["key_secret"];
+  if (given["only"] === "") delete given["only"];
+  if (given["only"] === "metrics") given["right"] = "read"; // the form proposes write
   if ("parent" in given) return given;
   const buckets = checked("bucket:");
   return {
@@ -183,12 +185,23 @@ async function create(context: OperatorContext, res: Response, given: Record<str
 
 /** An access key is for all buckets only if the request says so. */
 function keyIn(given: Record<string, unknown>): NewKey {
-  assertKnown("field", Object.keys(given), ["name", "right", "buckets", "policies", "for", "key_secret", "secret"]);
+  assertKnown("field", Object.keys(given), ["name", "right", "buckets", "only", "policies", "for", "key_secret", "secret"]);
   const right = GRANTED_RIGHTS.find((each) => each === given["right"]);
   if (!right) throw new CaskError("BAD_REQUEST", `right: expected one of ${GRANTED_RIGHTS.join(", ")}`);
-  const grants = [...new Set(grantsIn(given))].map((grant) => readGrant(grant, right));
   const policies = policyNamesIn(given);
-  return { name: textIn(given, "name"), ...rightsFrom(grants), ...(policies.length > 0 && { policies }) };
+  return { name: textIn(given, "name"), ...rightsIn(given, right), ...(policies.length > 0 && { policies }) };
+}
+
+function rightsIn(given: Record<string, unknown>, right: GrantedRight): Rights {
+  if (given["only"] === undefined) {
+    return rightsFrom([...new Set(grantsIn(given))].map((grant) => readGrant(grant, right)));
+  }
+  const only = PURPOSES.find((each) => each === given["only"]);
+  if (!only) throw new CaskError("BAD_REQUEST", `only: expected one of ${PURPOSES.join(", ")}`);
+  if (grantsIn({ buckets: "", ...given }).length > 0) {
+    throw new CaskError("BAD_REQUEST", `a key for ${only} only has no buckets: add a second key for those`);
+  }
+  return rightsOnlyFor(only, right);
 }
 
 /** Returns the grants in the field `buckets`. Prefixes may contain spaces and commas only if that is a JSON array. */

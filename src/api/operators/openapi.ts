@@ -1,5 +1,5 @@
 import { toJsonSchemaDefs } from "@valibot/to-json-schema";
-import { GRANTED_RIGHTS } from "../../core/grants.ts";
+import { GRANTED_RIGHTS, PURPOSES } from "../../core/grants.ts";
 import { openApiPath } from "../../protocol/routes.ts";
 import { RESPONSES } from "./response-schemas.ts";
 
@@ -290,6 +290,7 @@ const newKey = {
     ...text,
     description: "`*`, `BUCKET` or `BUCKET/PREFIX/`, each optionally with `:RIGHT`, separated by commas",
   },
+  only: { enum: PURPOSES, description: "In place of buckets and policies: the key is for nothing else" },
   for: { ...text, description: "When the key expires, such as `90d`" },
   policies: text,
   key_secret: { ...text, description: "The secret of the key. By default a random one" },

@@ -60,6 +60,7 @@ export function isSameKey(saved: SealedKey, other: SealedKey | undefined): boole
     right: key.right,
     buckets: key.buckets,
     grants: key.grants,
+    only: key.only,
     createdMs: key.createdMs,
     endsMs: key.endsMs,
     parent: key.account?.parent,

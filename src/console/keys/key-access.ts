@@ -30,6 +30,12 @@ export async function keyAccess({ access, objects }: BaseContext, key: AccessKey
   }
   if (isComplete) shown.set(null, { ...others, objectAcls: [...objectAcls] });
   return html`${administersAll(key) && html`<p class="notice" data-level="warn">This access key administers the server, including all other access keys.</p>`}
+${key.only && html`<p>${purposeOf(key)} Like every client, it also has public access.</p>`}
 <p>Permissions, policies and public access add up, unless a policy denies the request.</p>${accessTable(shown)}
 ${!isComplete && html`<p>These are the first ${formatCount(BUCKETS_MAX_COUNT, "bucket")}.</p>`}`;
+}
+
+function purposeOf({ only, right }: AccessKey): string {
+  if (only === "metrics") return "This access key reads the metrics.";
+  return `This access key ${right === "read" ? "fetches" : "stores and fetches"} blobs by their hash.`;
 }

@@ -9,6 +9,12 @@ const PERMISSIONS = {
   admin: "admin: also administer",
 };
 
+const USES = {
+  "": "objects, in the buckets below",
+  blobs: "blobs only, with read or write",
+  metrics: "reading the metrics only",
+};
+
 /** What the form for a new access key offers. */
 export interface KeyChoices {
   readonly buckets: readonly string[];
@@ -29,9 +35,10 @@ export function keyForm(
   return creationForm(
     fields,
     problem,
-    html`<fieldset><legend>Buckets</legend>${boxes("bucket", ["*", ...buckets])}</fieldset>
+    html`${select("Use it for", "only", fields, USES)}
+<fieldset><legend>Buckets</legend>${boxes("bucket", ["*", ...buckets])}</fieldset>
 ${input("Other buckets or prefixes", "buckets", fields, html`placeholder="videos, photos/uploads/, logs:read" ${problem?.includes("bucket") && INVALID}`)}
-${select("Permissions in these buckets", "right", fields, PERMISSIONS)}
+${select("Permissions", "right", fields, PERMISSIONS)}
 <fieldset><legend>Policies</legend>${boxes("policy", policies)}${policyHint}</fieldset>`,
   );
 }

@@ -20,7 +20,7 @@ export function keyPage({ key, access, policies, accounts }: KeyPage): Html {
   return html`<section>${keyTable([key])}</section>
 <section><h2>Effective access</h2>${access}</section>
 ${account?.policy && html`<section><h2>Policy</h2><pre tabindex="0">${indented(shownPolicy(account.policy))}</pre></section>`}
-${created && !account && !administersAll(key) && policySection(key, policies)}
+${created && !account && !key.only && !administersAll(key) && policySection(key, policies)}
 ${
   accounts &&
   html`<section><h2>Service accounts</h2>${accounts.length > 0 && keyTable(accounts)}

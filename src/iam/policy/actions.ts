@@ -85,6 +85,7 @@ const GROUPS = [
       "s3:GetReplicationConfiguration",
       "cask:ReadBlob",
       "cask:Inspect",
+      "cask:ReadMetrics",
     ],
   },
   {

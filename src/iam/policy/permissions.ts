@@ -1,5 +1,5 @@
 import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
-import { GRANTED_RIGHTS, type Grant, grantsOf, placeOf } from "../../core/grants.ts";
+import { GRANTED_RIGHTS, type Grant, grantsOf, type Purpose, placeOf } from "../../core/grants.ts";
 import { ACTIONS, type Action, groupOf } from "./actions.ts";
 import type { Statement } from "./evaluate.ts";
 import { Pattern } from "./pattern.ts";
@@ -13,6 +13,15 @@ const ADDING = new Set<Action>([
   "s3:CreateBucket",
 ]);
 
+/** All that a key for blobs or metrics can do, if its right is high enough. */
+const OF_PURPOSE: Readonly<Record<Purpose, readonly Action[]>> = {
+  blobs: ["cask:ReadBlob", "cask:WriteBlob"],
+  metrics: ["cask:ReadMetrics"],
+};
+
+/** The actions that reveal the cluster, which `anonymous` never has. */
+const INSPECTING: readonly Action[] = ["cask:Inspect", "cask:ReadMetrics"];
+
 /** The response lists only the buckets in which the caller may read something. */
 export const LIST_BUCKETS: Statement = {
   label: "the permission of each access key to list its buckets",
@@ -22,13 +31,14 @@ export const LIST_BUCKETS: Statement = {
 
 /** Compiles an access key's permissions and prefixes into statements. */
 export function statementsOfPermissions(key: AccessKey, cacheSpaces: readonly string[]): Statement[] {
+  if (key.only) return [statementOfPurpose(key, key.only)];
   const isAnonymous = key.name === ANONYMOUS;
   const statements = grantsOf(key).flatMap((grant): Statement[] => {
     const { bucket, prefix, right } = grant;
     // Outside contributors hold access keys for build cache spaces, and must not be able to lift their limits.
     const fixedBuckets = key.buckets !== null && right !== "admin" ? cacheSpaces : undefined;
     const actions = new Set(ACTIONS.filter((action) => includes(grant, action)));
-    if (isAnonymous) actions.delete("cask:Inspect");
+    if (isAnonymous) for (const action of INSPECTING) actions.delete(action);
     const resources = bucket === null ? [Pattern.prefix("")] : [Pattern.prefix(`${bucket}/`), Pattern.exact(bucket)];
     const statement = {
       label: `the ${right} permission of ${key.name} in ${placeOf(grant)}`,
@@ -40,6 +50,15 @@ export function statementsOfPermissions(key: AccessKey, cacheSpaces: readonly st
     return right === "add" ? [statement, { ...statement, actions: ADDING, onlyAdds: true }] : [statement];
   });
   return isAnonymous ? statements : [...statements, LIST_BUCKETS];
+}
+
+function statementOfPurpose({ name, right }: AccessKey, purpose: Purpose): Statement {
+  const grant = { bucket: null, prefix: "", right };
+  return {
+    label: `the ${right} permission of ${name} for ${purpose}`,
+    actions: new Set(OF_PURPOSE[purpose].filter((action) => includes(grant, action))),
+    resources: [Pattern.prefix("")],
+  };
 }
 
 function includes(grant: Grant, action: Action): boolean {

@@ -22,7 +22,7 @@ export async function admitPrometheusToken(context: S3Context, req: IncomingMess
   const key = token === undefined ? null : await signerOf(context, token);
   if (!key) return false;
   const caller = { ...access.callerOf(req), key };
-  const question = { action: "cask:Inspect", bucket: null } as const;
+  const question = { action: "cask:ReadMetrics", bucket: null } as const;
   const unlessDenied = !access.may(caller, question) && (await hasPrometheusAction(context, key));
   access.admit(req, caller, { ...question, unlessDenied });
   return true;

@@ -184,7 +184,7 @@ describe("the source of the fast path", () => {
     const observe = jest.fn();
     const note = jest.fn();
     const open = () => ({ kind: "whole", bytes: pooledBytes(pool, "a") });
-    const access = { isPublic: true, closedBecause };
+    const access = { areBlobsPublic: true, closedBecause };
     const context = {
       access,
       get: { getCached: open, tryOpenSmall: open },
@@ -194,7 +194,7 @@ describe("the source of the fast path", () => {
       traffic: { note },
     };
     const source = fastPathOf(stub(context))?.blobs as FastPathSource;
-    access.isPublic = isPublic;
+    access.areBlobsPublic = isPublic;
     return { source, pool, ended, observe, note };
   }
 

@@ -107,8 +107,8 @@ function newKeyOf(name: string, key: ImportedKey, rows: readonly StoredKey[]): N
   };
 }
 
-function permissionsOf({ right, buckets, grants, endsMs, isDisabled, policies = [], account }: NewKey): object {
-  return { right, buckets, grants, endsMs, isDisabled, account, policies: policies.toSorted() };
+function permissionsOf({ right, buckets, grants, only, endsMs, isDisabled, policies = [], account }: NewKey): object {
+  return { right, buckets, grants, only, endsMs, isDisabled, account, policies: policies.toSorted() };
 }
 
 /** The key is disabled first and enabled last, and its former secret never has the new permissions. */
