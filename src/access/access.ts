@@ -226,6 +226,12 @@ export class Access {
     return may("s3:ListBucket") || may("s3:GetObject");
   }
 
+  /** Whether the caller may learn the number and size of the objects with a prefix. It must be able to list them all. */
+  mayCount(caller: Caller, bucket: string, prefix = ""): boolean {
+    if (this.isOpen || isAdministrator(caller)) return true;
+    return this.listFilter(caller, { action: "s3:ListBucket", bucket, without: "bucket" }).has(prefix);
+  }
+
   /** Whether every anonymous client may read the object, over the protocol of this request. */
   isPublicObject(req: Head, object: Pick<Question, "bucket" | "scope" | "file">): boolean {
     return this.mayEverybody(req, { ...object, action: "s3:GetObject" });
@@ -407,7 +413,9 @@ function refusalOf(
   if (!key || key.name === ANONYMOUS || isLoggedInPage(req)) {
     return new CaskError("UNAUTHORIZED", `send an access key with ${needed}, as a bearer token or a password`);
   }
-  const lack = key.only ? `may only ${key.right === "read" ? "read" : "read and write"} ${key.only}` : `does not have ${needed}`;
+  const lack = key.only
+    ? `may only ${key.right === "read" ? "read" : "read and write"} ${key.only}`
+    : `does not have ${needed}`;
   return new CaskError("FORBIDDEN", `the access key ${session?.id ?? key.name} ${lack}`);
 }
 

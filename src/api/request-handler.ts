@@ -27,7 +27,8 @@ import type { BaseContext, BlobContext, ConsoleContext, MainPortContexts, PeerCo
 import { countUpload, measure } from "../serving/measure.ts";
 import { createApp } from "./app.ts";
 import { getBlob, putBlob } from "./blobs/blobs.ts";
-import { withCanonicalBlobPath } from "./blobs/go-paths.ts";
+import { canonicalizeBlobPath } from "./blobs/go-paths.ts";
+import { admitByLink } from "./blobs/share.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal } from "./nodes/get-replica.ts";
 import { deleteLocal, guard, putLocal } from "./nodes/routes.ts";
@@ -80,7 +81,7 @@ export function createRequestHandler(contexts: MainPortContexts): RequestListene
   const port = { contexts, app: createApp(contexts) };
   const { files: context } = contexts;
   return (req, res) => {
-    if (req.method === "GET" || req.method === "HEAD") req.url = withCanonicalBlobPath(req.url as string);
+    if (req.method === "GET" || req.method === "HEAD") canonicalizeBlobPath(req);
     const preparing = prepare(context, req);
     if (!preparing) return handle(port, req, res);
     const handleIfConnected = (doubt?: unknown) => {
@@ -159,9 +160,10 @@ function authorize(contexts: MainPortContexts, { req, res, found, route, fail }:
     const wasPreflight = CLIENT_ROUTES.has(route) && browsers.permit(req, res);
     if (wasPreflight) return false;
     if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
-    context.access.checkRoute(req, found);
+    checkRouteOrLink(context, req, found);
   } catch (refusal) {
-    if (opensDashboardWithKey(context, req)) redirect(res, pageOfPurpose(context.access.keyFor(req)) ?? pathTo("buckets"));
+    if (opensDashboardWithKey(context, req))
+      redirect(res, pageOfPurpose(context.access.keyFor(req)) ?? pathTo("buckets"));
     else if (route !== "files") fail(refusal);
     else if (doubt) fail(doubt);
     else answerPublic(context, req, res, refusal).catch(fail); // the object's own ACL may allow it
@@ -169,6 +171,15 @@ function authorize(contexts: MainPortContexts, { req, res, found, route, fail }:
   }
   if (doubt) fail(doubt);
   return !doubt;
+}
+
+function checkRouteOrLink(context: BaseContext, req: IncomingMessage, route: Route | undefined): void {
+  try {
+    context.access.checkRoute(req, route);
+  } catch (refusal) {
+    if (route?.name !== "file") throw refusal;
+    admitByLink(context, req, refusal);
+  }
 }
 
 /** Shared caches keep no response to a request with `Authorization`, but they don't know the cookie. */

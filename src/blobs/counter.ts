@@ -62,7 +62,7 @@ export class BlobCounter {
   private async renew(): Promise<void> {
     const { clock, log } = this.options;
     const begunMs = clock.nowMs();
-    this.last = await this.count().catch((error: unknown) => {
+    this.last = await this.count(this.stopping.signal).catch((error: unknown) => {
       log.debug({ err: error }, "could not count the blobs");
       return null;
     });
@@ -71,11 +71,12 @@ export class BlobCounter {
     this.renewal = undefined;
   }
 
-  private async count(): Promise<BlobTotals> {
+  /** Counts now, however long that takes. Rejects with DONT_KNOW if too few nodes respond. */
+  async count(signal: AbortSignal): Promise<BlobTotals> {
     let passedCount = 0;
     let count = 0;
     let bytes = 0;
-    for await (const step of this.options.listing.walk(this.stopping.signal, { cache: this.cache })) {
+    for await (const step of this.options.listing.walk(signal, { cache: this.cache })) {
       if (step.doubt) throw step.doubt;
       passedCount += step.passedCount;
       count += step.blobs.length;

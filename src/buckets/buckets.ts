@@ -41,6 +41,7 @@ import {
   type SettingsRecord,
   TTL,
 } from "./settings-records.ts";
+import { BucketUsage } from "./usage.ts";
 
 const WITHOUT_LIFECYCLE = SEPARATE.filter((kind) => kind !== LIFECYCLE);
 
@@ -65,6 +66,7 @@ export interface SetOptions {
 export class Buckets {
   readonly deleted: DeletedBuckets;
   readonly minioOrigin: MinioOrigin;
+  readonly usage: BucketUsage;
   private readonly metastore: MetadataStore;
   private readonly implicit: ImplicitBuckets;
   private readonly partTotals: PartTotals;
@@ -81,6 +83,7 @@ export class Buckets {
     this.implicit = new ImplicitBuckets(metastore, this.deleted);
     this.partTotals = new PartTotals(metastore);
     this.minioOrigin = new MinioOrigin(metastore);
+    this.usage = new BucketUsage(metastore);
     this.stored = metastore.records.cached((bucket) => {
       // Most of these records are absent, and beginning a transaction would cost more than each lookup.
       const settings = metastore.table.inSnapshot(() => this.withOutlived(bucket, this.read(bucket)));

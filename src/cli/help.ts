@@ -3,7 +3,7 @@ import { type Command, Help } from "commander";
 /** The commands in the order in which `cask --help` lists them. */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Run cask:": ["server", "start", "config"],
-  "Store and fetch objects:": ["mb", "put", "get", "ls", "rm", "share"],
+  "Store and fetch objects:": ["mb", "put", "get", "ls", "du", "rm", "share"],
   "Undo a mistake:": ["undelete", "versions", "rollback"],
   "Back up and restore:": ["backup", "restore"],
   "Move from another server:": ["import"],

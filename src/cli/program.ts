@@ -148,7 +148,7 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
     .action((buckets) => makeBuckets(client(), terminal(), buckets));
   cask
     .command("share <object>")
-    .description("print a temporary link that lets anyone read <bucket>/<key>")
+    .description("print a temporary link that lets anyone read <bucket>/<key>, a blob hash, or <hash>/photo.png")
     .option("--for <time>", "such as 30m, 12h or 7d, and at most 365d", "7d")
     .action((file, options) => share(client(), terminal(), file, options.for));
 }
@@ -182,6 +182,10 @@ function addReading(cask: Command, { terminal, client, admin }: CommandContext):
       if (after !== undefined) throw new CaskError("BAD_REQUEST", "--after is for --by-hash");
       return list(client(), terminal(), place, await timeOf(place, at));
     });
+  cask
+    .command("du [place]")
+    .description("show the count and size of each bucket and of the blobs, or of each folder in <bucket>/<prefix>")
+    .action(async (place) => (await import("./usage.ts")).showUsage(client(), terminal(), place));
   cask
     .command("versions <object>")
     .description("list the versions of <bucket>/<key>, or of all objects in <bucket>/<prefix>/")

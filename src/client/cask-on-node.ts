@@ -63,6 +63,7 @@ class CaskOnNode extends Cask {
 export { CaskError } from "../core/errors.ts";
 export type {
   BlobEntry,
+  BlobLink,
   BlobListOptions,
   Bucket,
   ChangeEntry,
@@ -71,6 +72,7 @@ export type {
   FileEntry,
   FileOptions,
   ListOptions,
+  ShareOptions,
   StoredBlob,
   StoredFile,
   VersionEntry,

@@ -8,7 +8,9 @@ import { Verifier } from "../objects/verify/verifier.ts";
 import { effectiveCompat } from "../s3/minio/compat.ts";
 import type { BaseContext, LivePage, MainPortContexts, S3Context, StatusContext } from "../serving/context.ts";
 import { metricsHandler } from "../serving/metrics-page.ts";
+import { spaceByNode } from "../serving/status/drives.ts";
 import { healthCheck } from "../serving/status/health-check.ts";
+import { takeSurvey } from "../serving/status/survey.ts";
 import type { buildAccess } from "./access.ts";
 import type { ContinuousBackup } from "./backup/continuous-backup.ts";
 import type { DeclaredBuckets } from "./declared-buckets.ts";
@@ -97,6 +99,7 @@ export function s3Context(parts: Parts, base: BaseContext, status: StatusContext
     checkHealth: healthCheck(status),
     sendMetrics: metricsHandler(base, "s3", config.CASK_PUBLIC_METRICS, machine.address),
     minioMetrics: minioMetricsReader(status),
+    driveSpace: async () => spaceByNode(status, await takeSurvey(status)),
     hosts: [new URL(config.CASK_BASE_URL).hostname, "localhost", ...config.CASK_ALLOWED_HOSTS],
     isLocalhostListed: config.CASK_ALLOWED_HOSTS.includes("localhost"),
     hasEncryptedDisks: config.CASK_ENCRYPTED_DISKS,

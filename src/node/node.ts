@@ -357,7 +357,8 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   const cockatielHandler = builtAtFirstUse(async () => (await loadCockatielApi()).cockatielHandler(contexts.files));
   const forS3 = s3Context(parts, base, status);
   const handler = wrapped("main", withS3Answers(forS3, config.CASK_S3_API_PORT, mainHandler));
-  const fastPath = base.access.areBlobsPublic && !auditFile ? (await loadMainApi()).fastPathOf(contexts.blobs) : undefined;
+  const fastPath =
+    base.access.areBlobsPublic && !auditFile ? (await loadMainApi()).fastPathOf(contexts.blobs) : undefined;
   const s3Release = Promise.withResolvers<void>();
   const s3Api = s3Handler(forS3);
   const heldS3Api = builtAtFirstUse(() => s3Release.promise.then(() => s3Api));

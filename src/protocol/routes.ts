@@ -33,6 +33,7 @@ const TABLE = {
   root: { at: ["/"], methods: { GET: "inspect", POST: "write" }, path: /^\/$/ },
   copies: { at: ["/file/<key>/copies/"], methods: { GET: "inspect" } },
   file: { at: ["/file/<key>/"], methods: { GET: "read", PUT: "write", DELETE: "operate" } },
+  share: { at: ["/share/<key>/"], methods: { GET: "read" } },
   overview: { at: [PATH.overview], methods: { POST: "node" } },
   local: { at: [PATH.local], methods: { POST: "node" } },
   has: { at: [PATH.has, PATH.describe, PATH.uploads], methods: { POST: "node" } },
@@ -95,6 +96,7 @@ const TABLE = {
   assets: { at: ["/assets/<name>"], methods: { GET: "nothing" } },
   placement: { at: ["/placement/"], methods: { GET: "inspect", POST: "operate" } },
   status: { at: ["/status/"], methods: { GET: "inspect" } },
+  usage: { at: ["/usage/"], methods: { GET: "list" } },
   openapi: { at: ["/openapi.json"], methods: { GET: "nothing" } },
   metrics: { at: ["/metrics"], methods: { GET: "nothing" } },
   healthz: { at: ["/healthz"], methods: { GET: "nothing" }, name: "health" },
@@ -141,7 +143,17 @@ export const BLOB_PATH = /^\/(file|local)\/(sha1:[0-9a-f]{40})\/?$/;
 export const BLOB_ROUTES = new Map(["file", "local"].map((name) => [name, ROUTES.findLast((r) => r.name === name)]));
 
 /** Requests from clients. Background work waits while there are any. */
-export const CLIENT_ROUTES = new Set(["root", "file", "copies", "upload", "files", "cache", "cockatiel", "s3"]);
+export const CLIENT_ROUTES = new Set([
+  "root",
+  "file",
+  "copies",
+  "share",
+  "upload",
+  "files",
+  "cache",
+  "cockatiel",
+  "s3",
+]);
 
 export function routeAt(path: string): Route | undefined {
   return ROUTES.find((route) => route.path.test(path));

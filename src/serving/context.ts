@@ -125,6 +125,8 @@ export interface S3Context extends BaseContext {
   readonly sendMetrics: MetricsHandler;
   /** See `minioMetricsAt`. */
   readonly minioMetrics: (path: string) => Promise<string>;
+  /** Asks all nodes for the space of their disks. The result is by UUID, and lacks those that do not respond. */
+  readonly driveSpace: () => Promise<ReadonlyMap<string, { readonly freeBytes: number; readonly totalBytes: number }>>;
   /** Host names of this node, for virtual-hosted style requests. */
   readonly hosts: readonly string[];
   /** Whether the operator has named `localhost` as such a host, so that every name below it is a bucket. */
@@ -257,7 +259,7 @@ export interface StatusContext extends BaseContext {
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
   readonly lostBlobs: Pick<LostBlobs, "counts" | "search" | "report" | "noteWitnessed">;
-  readonly blobCounter: Pick<BlobCounter, "totals">;
+  readonly blobCounter: Pick<BlobCounter, "totals" | "count">;
   /** Returns the state of the SQL index, or null without CASK_INDEX. */
   readonly indexStatus: () => IndexStatus | null;
   /** Returns the state of the continuous backup, or null without CASK_BACKUP. */

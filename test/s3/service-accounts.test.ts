@@ -22,7 +22,13 @@ test("at a user's limit, a new account replaces only an expired one", async () =
   };
   const addAt = (nowMs: number) => {
     const context = { storedKeys, clock: { wallMs: () => nowMs } };
-    return ACCOUNT_COMMANDS["PUT add-service-account"]?.run(stub(context), () => "", '{"accessKey":"new"}', stub(ann));
+    return ACCOUNT_COMMANDS["PUT add-service-account"]?.run(
+      stub(context),
+      () => "",
+      '{"accessKey":"new"}',
+      stub(ann),
+      stub({}),
+    );
   };
   await expect(addAt(100)).rejects.toThrow("at most 100");
   await addAt(101);

@@ -29,6 +29,7 @@ import {
   restoreInParts,
 } from "../../serving/earlier-files.ts";
 import { countUpload } from "../../serving/measure.ts";
+import { LINK_HEADERS, reliesOnLink } from "../share-links.ts";
 import { asksForHistory, findEarlier } from "./history.ts";
 import { answerBucket } from "./list-objects.ts";
 import { answerUpload } from "./multipart.ts";
@@ -99,15 +100,11 @@ export async function answerPublic(
   const location = locationIn(req);
   const query = queryIn(req);
   if (asksForHistory(query)) throw refusal;
-  const isLink =
-    query.has("by") && query.has("until") && (hasCode(refusal, "UNAUTHORIZED") || hasCode(refusal, "FORBIDDEN"));
-  if (!isLink) {
+  if (!reliesOnLink(query, refusal)) {
     const download = { req, caller: context.access.callerOf(req), bucket: location.bucket, scope: location.name };
     return sendCurrentObject(exchange, await publicObject(context, { ...download, action: "s3:GetObject" }, refusal));
   }
-  // No cache may serve it after the link has expired, and a page must not pass the link on.
-  const headers = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };
-  return sendObject(exchange, await findShared(exchange, location, query), { headers });
+  return sendObject(exchange, await findShared(exchange, location, query), { headers: LINK_HEADERS });
 }
 
 /** Rejects unknown `X-Cask-` headers. If they were ignored, a mistyped expiry would keep the object for ever. */

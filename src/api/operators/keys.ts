@@ -8,7 +8,16 @@ import { policySections } from "../../console/keys/policies-page.ts";
 import { addressOf, sendPage } from "../../console/routes.ts";
 import type { AccessKey } from "../../core/access-key.ts";
 import { CaskError, ignoring } from "../../core/errors.ts";
-import { GRANTED_RIGHTS, grantsOf, PURPOSES, type Rights, readGrant, rightsFrom, rightsOnlyFor, type GrantedRight } from "../../core/grants.ts";
+import {
+  GRANTED_RIGHTS,
+  type GrantedRight,
+  grantsOf,
+  PURPOSES,
+  type Rights,
+  readGrant,
+  rightsFrom,
+  rightsOnlyFor,
+} from "../../core/grants.ts";
 import { type Html, html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { inheriting } from "../../iam/account-parents.ts";
@@ -22,7 +31,7 @@ import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 import { ACCOUNT_KEY, parentIdOf } from "../../serving/rules/service-accounts.ts";
-import { secondsIn } from "../objects/share.ts";
+import { secondsIn } from "../share-links.ts";
 import { examplesFor } from "./key-examples.ts";
 import { operation } from "./operation.ts";
 
@@ -185,7 +194,16 @@ async function create(context: OperatorContext, res: Response, given: Record<str
 
 /** An access key is for all buckets only if the request says so. */
 function keyIn(given: Record<string, unknown>): NewKey {
-  assertKnown("field", Object.keys(given), ["name", "right", "buckets", "only", "policies", "for", "key_secret", "secret"]);
+  assertKnown("field", Object.keys(given), [
+    "name",
+    "right",
+    "buckets",
+    "only",
+    "policies",
+    "for",
+    "key_secret",
+    "secret",
+  ]);
   const right = GRANTED_RIGHTS.find((each) => each === given["right"]);
   if (!right) throw new CaskError("BAD_REQUEST", `right: expected one of ${GRANTED_RIGHTS.join(", ")}`);
   const policies = policyNamesIn(given);

@@ -209,6 +209,30 @@ const blobList = {
   ),
 };
 
+const namedBlob = {
+  parameters: [inPath("key", key), inPath("name")],
+  get: operation("getNamedBlob", "Fetch a blob with the type of a file name, unless that type can run a script", {
+    200: { description: "The blob", content: bytes },
+    206: { description: "A range of it", content: bytes },
+    304: "Not modified",
+  }),
+};
+
+const blobLink = {
+  parameters: [inPath("key", key)],
+  get: operation(
+    "shareBlob",
+    "Make a link with which anybody can read a blob for some time",
+    { 200: { description: "The link", content: json("SharedLink") } },
+    {
+      parameters: [
+        inQuery("for", "How long the link is valid: `7d` by default, and at most `365d`"),
+        inQuery("name", "A file name such as `photo.png`, from which the download gets its type"),
+      ],
+    },
+  ),
+};
+
 const backupPaths = {
   [openApiPath("backup")]: {
     get: operation(
@@ -351,6 +375,11 @@ const operatorPaths = {
       },
     ),
   },
+  [openApiPath("usage")]: {
+    get: operation("getUsage", "Count the objects, history and blobs, for `cask du`", linesResponse, {
+      parameters: [place],
+    }),
+  },
   [openApiPath("metrics")]: { get: operation("getMetrics", "Show metrics for Prometheus", textResponse) },
   [openApiPath("healthz")]: { get: operation("checkHealth", "Check that the process runs", textResponse) },
   [openApiPath("readyz")]: {
@@ -451,6 +480,8 @@ export function openApi(version: string) {
         parameters: [inPath("key", key)],
         get: operation("listReplicas", "List the replicas of a blob", jsonResponse),
       },
+      [`${openApiPath("file")}/{name}`]: namedBlob,
+      [openApiPath("share")]: blobLink,
       [openApiPath("blobs")]: blobList,
       [openApiPath("buckets")]: {
         get: operation("listBuckets", "List buckets", {

@@ -59,6 +59,12 @@ export const RESPONSES = {
       "`next`: the value of `after` for the next page. A page before the last may be short, or even empty.",
     ),
   ),
+  SharedLink: v.pipe(
+    v.strictObject({ path: text, expires: v.nullable(time) }),
+    v.description(
+      "`path`: the path and query, which every node accepts. `expires` is null if no access key is needed.",
+    ),
+  ),
   StoredFile: v.pipe(
     v.strictObject({ bucket: text, name: text, size, sha1: v.pipe(text, v.regex(/^([0-9a-f]{40})?$/)) }),
     v.description("`sha1` is empty for a multipart object."),

@@ -29,6 +29,7 @@ import { fields, operation } from "./operation.ts";
 import { answerOrphans } from "./orphans.ts";
 import { policyRoutes } from "./policies.ts";
 import { doubtAboutDrain, refusalToDrain, retireMachine } from "./retire.ts";
+import { answerUsage } from "./usage.ts";
 import { answerVerify } from "./verify.ts";
 import { webhookRoutes } from "./webhooks.ts";
 
@@ -59,6 +60,7 @@ export function adminRoutes(context: OperatorContext): Router {
     }
     sendJson(res, 200, statusOfAll(await takeConclusiveSnapshot(context, parseWaitedMs(req.query["waited_ms"]))));
   });
+  router.get(expressPath("usage"), (req, res) => answerUsage(context, req, res));
   router.get(expressPath("openapi"), (_req, res) => sendJson(res, 200, openApi(context.version)));
   router.get(expressPath("metrics"), (req, res) => context.sendMetrics(req, res));
   router.get(expressPath("healthz"), (_req, res) => void res.type("text/plain").send("ok\n"));

@@ -18,6 +18,7 @@ import * as recordRows from "./record-rows.ts";
 import { hasCollectedBlobs } from "./revived-blobs.ts";
 import * as rowRepair from "./row-repair.ts";
 import { FORMAT, HALF_APPLIED_FORMAT, SCHEMA } from "./schema.ts";
+import * as sizes from "./sizes.ts";
 import { SqliteFile, type SqliteFileOptions } from "./sqlite-file.ts";
 import * as vectors from "./version-vectors.ts";
 import { rearrangedBy } from "./versions/current-version.ts";
@@ -61,6 +62,7 @@ const QUERIES = {
   ...pick(imported, "importedVersions", "hasForgottenDeletions", "wasDeletedInCask"),
   ...pick(placing, "hasNullVersion"),
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
+  ...pick(sizes, "sizeRows", "bucketsWithEnded"),
   ...pick(recordRows, "recordEntries", "recordPageEnd", "verifyRecords"),
   ...pick(erasure, "erasureTask", "hasErased", "countUnremoved"),
   internalChanges,

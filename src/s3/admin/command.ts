@@ -1,3 +1,4 @@
+import type { IncomingMessage } from "node:http";
 import type { AccessKey } from "../../core/access-key.ts";
 import type { S3Context } from "../../serving/context.ts";
 
@@ -8,12 +9,15 @@ export interface Command {
   readonly status?: 204;
   /** Ordinary users may send this command too, so `run` must check whom it concerns. */
   readonly isForUsers?: true;
+  /** Every access key may send this command, so `run` must show only what the caller may see. */
+  readonly isForAllKeys?: true;
   /** `given` returns a query parameter, with commas between repeated ones, or "". The result is sent as JSON. */
   readonly run: (
     context: S3Context,
     given: (name: string) => string,
     body: string,
     caller: AccessKey,
+    req: IncomingMessage,
   ) => Promise<unknown>;
 }
 

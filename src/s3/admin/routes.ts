@@ -63,8 +63,9 @@ async function carryOut(context: S3Context, request: S3Request): Promise<string 
   }
   const name = nameOf(request);
   const command = COMMANDS[name];
-  const unlessDenied =
+  const isForThisUser =
     command?.isForUsers === true && !administersAll(key) && (await mayManageOwnAccounts(context, key));
+  const unlessDenied = isForThisUser || command?.isForAllKeys === true;
   context.access.admit(
     http,
     { key, conditionValues: {} },
@@ -74,7 +75,7 @@ async function carryOut(context: S3Context, request: S3Request): Promise<string 
   if (!command)
     throw new CaskError(
       "NOT_BUILT",
-      `cask does not support ${name.slice(0, 100)} of mc admin, only users, service accounts, policies, quotas and info`,
+      `cask does not support ${name.slice(0, 100)} of mc admin, only users, service accounts, policies, quotas, usage and info`,
     );
   const bytes = await readDocument(http, SMALL_BODY_MAX_BYTES, context);
   if (bytes.length > 0 && request.headers[CONTENT_HASH] !== hash("sha256", bytes))
@@ -82,7 +83,7 @@ async function carryOut(context: S3Context, request: S3Request): Promise<string 
   const body = command.isEncrypted && bytes.length > 0 ? await openEnvelope(bytes, key.secret) : decodeDocument(bytes);
   const given = (wanted: string) =>
     request.parameters.flatMap(([each, value]) => (each === wanted ? value : [])).join();
-  const result = await command.run(context, given, body, key);
+  const result = await command.run(context, given, body, key, http);
   if (request.method !== "GET")
     context.log.warn(
       { of: query.get("accessKey") ?? query.get("name") },

@@ -65,6 +65,7 @@ const BLOB_PROBES = [
   http(`PUT /file/${BLOB_HASH}/`, { body: BLOB }),
   http(`GET /file/${BLOB_HASH}/`),
   http(`GET /file/${BLOB_HASH}/copies/`),
+  http(`GET /share/${BLOB_HASH}/`),
   http("POST /blobs/missing/", { body: { keys: [BLOB_HASH] } }),
   http("PUT /cache/entry", { body: "artifact" }),
   http("GET /cache/entry"),

@@ -18,6 +18,10 @@ export const LONG_REQUESTS: readonly Call[] = [
   http("POST /files-found/", { body: {} }),
   http(`DELETE /files-found/?ids=${"0".repeat(32)}`),
   http("GET /blobs/"),
+  http("GET /usage/"),
+  ...[BUCKETS.large, BUCKETS.hot, BUCKETS.versioned, BUCKETS.queue].map((bucket) =>
+    http(`GET /usage/?place=${bucket}`),
+  ),
   http("GET /backup/?versions&position"),
   http("GET /backup/?since=%7B%7D"),
   http("GET /backup/?blobs"),

@@ -125,6 +125,7 @@ const ACCOUNT = { targetUser: "user", accessKey: "account", secretKey: "secret-o
 
 const ADMIN_PROBES = [
   admin("GET info"),
+  admin("GET datausageinfo"),
   admin(`PUT set-bucket-quota?bucket=${BUCKETS.large}`, JSON.stringify({ quota: 2 ** 40, quotatype: "hard" })),
   admin(`GET get-bucket-quota?bucket=${BUCKETS.large}`),
   s3(`PUT ${LARGE}/within-quota`, { body: "data" }),

@@ -250,6 +250,7 @@ export const COSTLY_FLOODS: readonly Flood[] = [
   listing(s3("GET /listed?encoding-type=url&list-type=2")),
   listing(s3("GET /listed?versions")),
   listing(http("GET /files/listed/")),
+  listing(http("GET /usage/?place=listed")),
   listing(page(`GET /files/listed/?prefix=${LONG_PREFIX}`)),
   {
     name: "snowball archives with 120,000 files",
