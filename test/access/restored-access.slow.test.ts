@@ -151,6 +151,22 @@ describe("a restore", () => {
     expect(await status(null, `GET ${path}`)).toBe(200);
   });
 
+  test("brings back keys for blobs or metrics with just their rights", async () => {
+    await fill();
+    const app = { name: "app", secret: "secret-of-app" };
+    const scraper = { name: "scraper", secret: "secret-of-scraper" };
+    await node.operate("/keys/", { name: app.name, key_secret: app.secret, only: "blobs", right: "write" });
+    await node.operate("/keys/", { name: scraper.name, key_secret: scraper.secret, only: "metrics", right: "read" });
+    const run = await backup();
+    await loseDisk();
+    expect(await run({ keys: true })).toEqual([]);
+    expect(await status(app, "POST /")).toBe(200);
+    expect(await status(scraper, "POST /")).toBe(403);
+    expect((await node.http(scraper, "GET /status/")).body).toContain("may only read metrics");
+    expect(await reads(app, "logo")).toEqual({ logo: 403 });
+    expect(await reads(scraper, "logo")).toEqual({ logo: 403 });
+  });
+
   test("with --replace leaves objects alone that were only re-encrypted since", async () => {
     const addMasterKey = await startWithoutMasterKey();
     await fill();

@@ -19,6 +19,17 @@ export function spaceByNode({ cluster, writes }: StatusContext, { overviews }: S
   return spaces;
 }
 
+/** Counts a disk that several nodes share once. Returns null if there is no disk. */
+export function sumOfDisks(spaces: ReadonlyMap<string, DriveSpace>, { reports }: Survey): DriveSpace | null {
+  const byDisk = new Map([...spaces].map(([uuid, space]) => [reports.get(uuid)?.disk ?? uuid, space]));
+  const disks = [...byDisk.values()];
+  if (disks.length === 0) return null;
+  return {
+    freeBytes: sumOf(disks, ({ freeBytes }) => freeBytes),
+    totalBytes: sumOf(disks, ({ totalBytes }) => totalBytes),
+  };
+}
+
 /**
  * Estimates what so many bytes take with their replicas. If they are all that the cluster has, the estimate includes
  * extra replicas and deleted data that compaction has not freed, which belong to no bucket.
@@ -28,15 +39,12 @@ export async function driveUsageOf(context: StatusContext, bytes: number, isEver
   const replicas = Math.min(survey.replication, survey.nodes.length);
   const reported = [...survey.reports.values()].flatMap(({ space }) => space ?? []);
   const surplusBytes = sumOf(reported, (space) => extraReplicaBytesOf(space) + space.reclaimableBytes);
-  // Nodes may share a disk, which must count once.
-  const byDisk = new Map<string, DriveSpace>();
-  for (const [uuid, space] of spaceByNode(context, survey)) byDisk.set(survey.reports.get(uuid)?.disk ?? uuid, space);
-  const disks = [...byDisk.values()];
+  const disks = sumOfDisks(spaceByNode(context, survey), survey);
   return {
     bytes: bytes * replicas + (isEverything ? surplusBytes : 0),
     estimated: true,
     replicas,
-    free_bytes: disks.length === 0 ? null : sumOf(disks, ({ freeBytes }) => freeBytes),
-    total_bytes: disks.length === 0 ? null : sumOf(disks, ({ totalBytes }) => totalBytes),
+    free_bytes: disks?.freeBytes ?? null,
+    total_bytes: disks?.totalBytes ?? null,
   };
 }

@@ -1,8 +1,10 @@
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { parse } from "valibot";
+import { canonicalizeBlobPath } from "../../../src/api/blobs/go-paths.ts";
 import { openApi, SCHEMAS } from "../../../src/api/operators/openapi.ts";
 import { RESPONSES } from "../../../src/api/operators/response-schemas.ts";
 import type { FileEntry, StoredBlob, StoredFile } from "../../../src/client/cask.ts";
+import { keyOfBytes } from "../../../src/core/key.ts";
 import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
 import { ROUTES, routeAt } from "../../../src/protocol/routes.ts";
 
@@ -35,7 +37,9 @@ const NOT_DESCRIBED = [
 test("every route for clients and operators is described, with all its methods", () => {
   const described = new Map<string, Set<string>>();
   for (const [path, item] of Object.entries(paths)) {
-    const route = routeAt(path.replace("{key}", `sha1:${"0".repeat(40)}`).replace(/[{}]/g, ""));
+    const request = { url: path.replace("{key}", `sha1:${"0".repeat(40)}`).replace(/[{}]/g, "") };
+    canonicalizeBlobPath(request);
+    const route = routeAt(request.url);
     const methods = described.get(route?.name ?? path) ?? new Set();
     for (const method of METHODS) if (item[method] && method !== "head") methods.add(method.toUpperCase());
     described.set(route?.name ?? path, methods);
@@ -89,6 +93,8 @@ test("responses have the described status and form", async () => {
   await check("/files/{bucket}/", "get", "/files/docs/?delimiter=/&limit=1", {}, "Files");
   await check("/files/{bucket}/", "get", "/files/docs/?versions", {}, "Versions");
   await check("/files/", "get", "/files/");
+  await check("/share/{key}", "get", `/share/${keyOfBytes(Buffer.from("x"))}`);
+  await check("/usage", "get", "/usage");
   await check(file, "delete", "/files/docs/a");
   await check(file, "post", "/files/docs/a?undelete", { method: "POST" });
   await check(file, "get", "/files/docs/none");
