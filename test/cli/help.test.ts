@@ -26,7 +26,7 @@ if (!hasBash) console.warn("skipped the tests of the completion: bash is not ins
 (hasBash ? test : test.skip).each([
   ["ser", "server"],
   ["server /data --c", "--console-address --certs-dir"],
-  ["key add shop --", "--right --policies --for --secret-from"],
+  ["key add shop --", "--right --blobs --metrics --policies --for --secret-from"],
   ["--json key policy s", "show"],
 ])("bash completes `cask %s` with %s", (typed, expected) => {
   const script = [
