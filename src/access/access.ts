@@ -226,7 +226,7 @@ export class Access {
     return may("s3:ListBucket") || may("s3:GetObject");
   }
 
-  /** Whether the caller may learn the number and size of the objects with a prefix. It must be able to list them all. */
+  /** Whether the caller may learn the number and size of the objects with a prefix, by being able to list them all. */
   mayCount(caller: Caller, bucket: string, prefix = ""): boolean {
     if (this.isOpen || isAdministrator(caller)) return true;
     return this.listFilter(caller, { action: "s3:ListBucket", bucket, without: "bucket" }).has(prefix);

@@ -48,7 +48,7 @@ export class BucketUsage {
     return buckets;
   }
 
-  /** Yields parts that add up to a whole bucket. Only its ended versions are read, because triggers count the others. */
+  /** Yields parts that add up to a whole bucket. It reads only ended versions: triggers count the others. */
   async *ofBucket(bucket: string, hasHistory: boolean, signal: AbortSignal): AsyncGenerator<Counted> {
     const { files, bytes, old } = this.metastore.table.totalsOf(bucket);
     const history = { count: old?.files ?? 0, bytes: old?.bytes ?? 0 };

@@ -17,7 +17,7 @@ const UPLOT = { file: "uplot/dist/uPlot.iife.min.js", end: "\nexport default uPl
 
 /** The modules of `cask/client`, which the scripts import. Browsers get `client/cask.ts` as `lib-cask.js`. */
 const LIBRARY = [
-  ...["cask", "node-requests", "sha1", "upload", "upload-in-parts", "verified-download", "watch"].map(
+  ...["blob-path", "cask", "node-requests", "sha1", "upload", "upload-in-parts", "verified-download", "watch"].map(
     (name) => `./client/${name}`,
   ),
   ...["body-pieces", "errors", "format", "async/clock", "async/concurrently", "async/retry"].map(

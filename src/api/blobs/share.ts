@@ -1,9 +1,10 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { queryIn } from "../../access/route-questions.ts";
+import { pathOfBlob } from "../../client/blob-path.ts";
 import { type Key, parseKey } from "../../core/key.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
-import { pathOfBlob, type SharedLink } from "../../protocol/files.ts";
+import type { SharedLink } from "../../protocol/files.ts";
 import { decodePath, pathOf } from "../../protocol/routes.ts";
 import type { BaseContext, BlobContext } from "../../serving/context.ts";
 import { checkLink, endOfLink, reliesOnLink } from "../share-links.ts";

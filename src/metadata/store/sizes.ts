@@ -33,11 +33,11 @@ export interface SizeRow {
  */
 export function* sizeRows(db: SqliteFile, kind: VersionKind, bucket: string, prefix: string): Generator<SizeRow, void> {
   const { rows, order, isDescending } = KINDS[kind];
-  const select = `SELECT name, size, ${order} AS rank FROM versions INDEXED BY ${rows} AND bucket = ?`;
+  const select = `SELECT name, size, ${order} AS rank FROM versions INDEXED BY ${rows}`;
   const sorted = `${order} ${isDescending ? "DESC" : "ASC"} LIMIT ${SIZES_BATCH_COUNT}`;
   // With the rank inside a row value, SQLite would begin each batch at the first version of its key.
-  const ofSameKey = `${select} AND name = ? AND ${order} ${isDescending ? "<" : ">"} ? ORDER BY ${sorted}`;
-  const ofLaterKeys = `${select} AND name >= ? AND name < ? ORDER BY name, ${sorted}`;
+  const ofSameKey = `${select} AND bucket = ? AND name = ? AND ${order} ${isDescending ? "<" : ">"} ? ORDER BY ${sorted}`;
+  const ofLaterKeys = `${select} AND bucket = ? AND name >= ? AND name < ? ORDER BY name, ${sorted}`;
   const end = after(prefix) ?? new Uint8Array(); // greater than any text
   let batch = db.all<SizeRow>(ofLaterKeys, bucket, prefix, end);
   for (let last = batch.at(-1); last; last = batch.at(-1)) {

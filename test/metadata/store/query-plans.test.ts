@@ -112,6 +112,7 @@ function runListings(bucket: string): void {
   for (const withEnded of [true, false])
     table.listVersions(bucket, { ...page, withEnded, below: { name: "a", id: "null" } });
   table.countVersions(bucket, "", 9);
+  for (const kind of ["current", "noncurrent", "ended"] as const) Array.from(table.sizeRows(kind, bucket, ""));
   table.listDeleted(bucket, page);
   table.listReplaced(bucket, page);
   table.listAt(bucket, { ...page, atMs: 0 });
