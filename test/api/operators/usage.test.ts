@@ -1,9 +1,12 @@
 import { BlobCounter } from "../../../src/blobs/counter.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { SIZES_BATCH_COUNT } from "../../../src/metadata/store/sizes.ts";
-import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
+import { startNode } from "../../../src/node/start-node.ts";
+import { allow, BOSS, deny, forEverybody, policy } from "../../support/access/policies.ts";
 import { printedBy } from "../../support/processes/printed.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { type KeyClient, nodeWithKeys } from "../../support/s3/node-with-keys.ts";
+import { sendSigned } from "../../support/s3/signed-request.ts";
 
 const { boss, clientOf, newKey, setVersioning, started } = nodeWithKeys();
 const put = (path: string, sizeBytes: number) => boss.http(`PUT /files/${encodeURI(path)}`, Buffer.alloc(sizeBytes));
@@ -145,6 +148,22 @@ test("mc stat gets the buckets that its key may list, with their noncurrent vers
   });
   expect((await usageOf(await newKey("versioned photos/2026/"))).bucketsUsageInfo).toEqual({ versioned });
   expect((await clientOf(null).s3("GET /minio/admin/v3/datausageinfo")).status).toBe(403);
+});
+
+test("mc admin info gets the size and the free space of a disk", async () => {
+  const folders = new TemporaryFolders();
+  const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: await folders.make() };
+  const node = await startNode({ ...disk, CASK_ACCESS_KEYS: "boss:secret-of-boss:admin", CASK_S3_API_PORT: "0" });
+  try {
+    const { body } = await sendSigned(node.s3Url, { method: "GET", path: "/minio/admin/v3/info" }, BOSS);
+    const { totalspace, usedspace, availspace } = JSON.parse(body).servers[0].drives[0];
+    expect(availspace).toBeGreaterThan(0);
+    expect(usedspace).toBeGreaterThan(0);
+    expect(usedspace + availspace).toBe(totalspace);
+  } finally {
+    await node.stop();
+    await folders.removeAll();
+  }
 });
 
 test.each(["Enabled", "Suspended"] as const)("counts more versions of a key than a batch has: %s", async (status) => {
