@@ -106,6 +106,11 @@ export class Access {
     return this.isOpen || this.anonymousKey?.buckets === null;
   }
 
+  /** Whether anonymous requests may read all blobs. */
+  get areBlobsPublic(): boolean {
+    return this.isPublic || this.anonymousKey?.only === "blobs";
+  }
+
   get closedBecause(): string | null {
     if (!this.isOpen || !this.options.stored.hasAny) return this.options.closedBecause();
     return "the cluster has stored access keys, but this node has no CASK_ACCESS_KEYS: set it, or remove them with `cask key remove`";
@@ -219,6 +224,12 @@ export class Access {
   isBucketVisible(caller: Caller, bucket: string): boolean {
     const may = (action: Action) => this.may(caller, { action, bucket, scope: ANY_PREFIX, without: "bucket" });
     return may("s3:ListBucket") || may("s3:GetObject");
+  }
+
+  /** Whether the caller may learn the number and size of the objects with a prefix, by being able to list them all. */
+  mayCount(caller: Caller, bucket: string, prefix = ""): boolean {
+    if (this.isOpen || isAdministrator(caller)) return true;
+    return this.listFilter(caller, { action: "s3:ListBucket", bucket, without: "bucket" }).has(prefix);
   }
 
   /** Whether every anonymous client may read the object, over the protocol of this request. */
@@ -402,7 +413,10 @@ function refusalOf(
   if (!key || key.name === ANONYMOUS || isLoggedInPage(req)) {
     return new CaskError("UNAUTHORIZED", `send an access key with ${needed}, as a bearer token or a password`);
   }
-  return new CaskError("FORBIDDEN", `the access key ${session?.id ?? key.name} does not have ${needed}`);
+  const lack = key.only
+    ? `may only ${key.right === "read" ? "read" : "read and write"} ${key.only}`
+    : `does not have ${needed}`;
+  return new CaskError("FORBIDDEN", `the access key ${session?.id ?? key.name} ${lack}`);
 }
 
 /** Parses basic authentication or a bearer token, which has no user name. Returns null for anything else. */

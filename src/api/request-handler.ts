@@ -1,6 +1,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { unescape as decoded } from "node:querystring";
-import { redirect, sendRefusal } from "../console/routes.ts";
+import { pageOfPurpose, redirect, sendRefusal } from "../console/routes.ts";
 import { ANONYMOUS } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -27,7 +27,8 @@ import type { BaseContext, BlobContext, ConsoleContext, MainPortContexts, PeerCo
 import { countUpload, measure } from "../serving/measure.ts";
 import { createApp } from "./app.ts";
 import { getBlob, putBlob } from "./blobs/blobs.ts";
-import { withCanonicalBlobPath } from "./blobs/go-paths.ts";
+import { canonicalizeBlobPath } from "./blobs/go-paths.ts";
+import { admitByLink } from "./blobs/share.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal } from "./nodes/get-replica.ts";
 import { deleteLocal, guard, putLocal } from "./nodes/routes.ts";
@@ -80,7 +81,7 @@ export function createRequestHandler(contexts: MainPortContexts): RequestListene
   const port = { contexts, app: createApp(contexts) };
   const { files: context } = contexts;
   return (req, res) => {
-    if (req.method === "GET" || req.method === "HEAD") req.url = withCanonicalBlobPath(req.url as string);
+    if (req.method === "GET" || req.method === "HEAD") canonicalizeBlobPath(req);
     const preparing = prepare(context, req);
     if (!preparing) return handle(port, req, res);
     const handleIfConnected = (doubt?: unknown) => {
@@ -159,9 +160,10 @@ function authorize(contexts: MainPortContexts, { req, res, found, route, fail }:
     const wasPreflight = CLIENT_ROUTES.has(route) && browsers.permit(req, res);
     if (wasPreflight) return false;
     if (req.headers.cookie !== undefined) admitLogin(pages, found, res);
-    context.access.checkRoute(req, found);
+    checkRouteOrLink(context, req, found);
   } catch (refusal) {
-    if (redirectsToBuckets(context, req)) redirect(res, pathTo("buckets"));
+    if (opensDashboardWithKey(context, req))
+      redirect(res, pageOfPurpose(context.access.keyFor(req)) ?? pathTo("buckets"));
     else if (route !== "files") fail(refusal);
     else if (doubt) fail(doubt);
     else answerPublic(context, req, res, refusal).catch(fail); // the object's own ACL may allow it
@@ -169,6 +171,15 @@ function authorize(contexts: MainPortContexts, { req, res, found, route, fail }:
   }
   if (doubt) fail(doubt);
   return !doubt;
+}
+
+function checkRouteOrLink(context: BaseContext, req: IncomingMessage, route: Route | undefined): void {
+  try {
+    context.access.checkRoute(req, route);
+  } catch (refusal) {
+    if (route?.name !== "file") throw refusal;
+    admitByLink(context, req, refusal);
+  }
 }
 
 /** Shared caches keep no response to a request with `Authorization`, but they don't know the cookie. */
@@ -190,10 +201,10 @@ function answerOtherMethod(
 }
 
 /**
- * Whether a browser opened the dashboard with a scoped access key. It is then sent to its buckets instead of being
- * refused.
+ * Whether a browser opened the dashboard with a scoped access key. It is then sent to a page that the key may open,
+ * instead of being refused.
  */
-function redirectsToBuckets({ access }: BaseContext, req: IncomingMessage): boolean {
+function opensDashboardWithKey({ access }: BaseContext, req: IncomingMessage): boolean {
   const key = access.keyFor(req);
   return req.method === "GET" && req.url === "/" && wantsPage(req) && key !== null && key.name !== ANONYMOUS;
 }
@@ -214,8 +225,8 @@ export function fastPathOf(context: BlobContext): ServerOptions["fastPath"] {
   const { get, foreground, metrics, traffic, writeTimeoutMs, access } = context;
   // The fast path checks no credentials, so it needs public access. That is checked again for each request, because
   // access keys may change.
-  if (!access.isPublic) return undefined;
-  const isPublic = () => access.isPublic && access.closedBecause === null;
+  if (!access.areBlobsPublic) return undefined;
+  const isPublic = () => access.areBlobsPublic && access.closedBecause === null;
   const source: FastPathSource = {
     getCached: (key) => (isPublic() ? servableBytes(context, key, get.getCached(key)) : null),
     async read(key) {

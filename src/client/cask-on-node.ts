@@ -63,6 +63,7 @@ class CaskOnNode extends Cask {
 export { CaskError } from "../core/errors.ts";
 export type {
   BlobEntry,
+  BlobLink,
   BlobListOptions,
   Bucket,
   ChangeEntry,
@@ -75,6 +76,7 @@ export type {
   FileOptions,
   KeptBlob,
   ListOptions,
+  ShareOptions,
   StoredBlob,
   StoredFile,
   VersionEntry,

@@ -6,6 +6,6 @@ export const AS_OF = "as_of";
 export interface SharedLink {
   /** The path and query of the URL. Every node accepts it. */
   readonly path: string;
-  /** When the URL expires, or null if the object is public. */
+  /** When the URL expires, or null if the object or blob is public. */
   readonly expires: string | null;
 }
