@@ -16,6 +16,7 @@ import { groupCommands } from "./help.ts";
 import { listVersions, resolvePointInTime, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
+import { purgePlace } from "./purge.ts";
 import { retire } from "./retire.ts";
 import { share } from "./share.ts";
 import { start } from "./start.ts";
@@ -231,9 +232,12 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
       if (!(await retire(admin(), terminal(), machine, options))) process.exitCode = 1;
     });
   cask
-    .command("purge")
-    .description("free the space of deleted objects on all nodes now; they can't be restored (admin)")
-    .action(() => purge(admin(), terminal()));
+    .command("purge [place]")
+    .description("erase all deleted objects from every drive, or only a hash, <bucket>/<key> or <prefix>/ (admin)")
+    .option("-y, --yes", "do not ask before erasing a place")
+    .action((place, options) =>
+      place === undefined ? purge(admin(), terminal()) : purgePlace(admin(), terminal(), place, options),
+    );
   cask
     .command("remove <uuid>")
     .description("remove a node that will never return; a prefix of its UUID is enough (admin)")

@@ -8,8 +8,9 @@ import type { Content } from "../client/upload.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import { isKey } from "../core/key.ts";
+import { blobHashIn } from "../core/place.ts";
 import { printable, quoted, quotedPath } from "../core/printable.ts";
-import { pathTo } from "../protocol/routes.ts";
+import { removeBlob } from "./remove-blob.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** An object in a bucket, or a prefix if `name` is empty or ends with a slash. */
@@ -168,10 +169,9 @@ export async function listBlobs(cask: Cask, terminal: Terminal, after: string | 
 export async function remove(cask: Cask, terminal: Terminal, files: readonly string[]): Promise<void> {
   for (const file of files) {
     const { bucket, name } = placeIn(file);
-    if (isKey(file)) {
-      const { nodes } = await cask.requests.json<{ nodes: number }>(pathTo("file", file), { method: "DELETE" });
-      await terminal.result({ deleted: file, nodes }, `permanently deleted ${file} on all nodes`);
-    } else if (await cask.bucket(bucket).delete(name)) {
+    const blobHash = blobHashIn(file);
+    if (blobHash) await removeBlob(cask, terminal, blobHash);
+    else if (await cask.bucket(bucket).delete(name)) {
       const undo = `cask undelete ${quoted(file)}`;
       const advice = printable(undo) === undo ? ` (${undo} restores it)` : "";
       await terminal.result({ deleted: file }, `deleted ${file}${advice}`);

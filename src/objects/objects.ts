@@ -24,6 +24,7 @@ import { changeAttributes } from "./attribute-changes.ts";
 import { type Expected, observe } from "./conditional-writes.ts";
 import type { EncryptionOptions, ObjectBody } from "./encrypted-upload.ts";
 import { Backups } from "./gc/backups.ts";
+import { PlacePurges } from "./gc/place-purges.ts";
 import { ImportedBuckets } from "./imports/imported-buckets.ts";
 import { ImportedVersions } from "./imports/imported-versions.ts";
 import { ImportLedger } from "./imports/ledger.ts";
@@ -69,6 +70,7 @@ export class Objects {
   readonly buckets: Buckets;
   readonly bucketRequests: BucketRequests;
   readonly deletedBlobs: DeletedBlobs;
+  readonly placePurges: PlacePurges;
   readonly backups: Backups;
   readonly history: History;
   readonly importLedger: ImportLedger;
@@ -105,6 +107,7 @@ export class Objects {
     this.reencryption = new Reencryption(options);
     this.lostData = new LostData({ ...options, reencryption: this.reencryption });
     this.deletedBlobs = new DeletedBlobs(options);
+    this.placePurges = new PlacePurges({ ...options, deletedBlobs: this.deletedBlobs });
     this.backups = new Backups(options.metastore);
     const expiry = new Expiry(options.buckets, options.metastore.clock);
     this.lookup = new Lookup({ ...options, expiry });

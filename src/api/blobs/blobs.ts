@@ -6,6 +6,7 @@ import { type Key, parseKey } from "../../core/key.ts";
 import { RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
 import { BLOB_HEADERS, type Content, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
 import { privateCacheControl } from "../../http/transfer/shared-caches.ts";
+import type { BlobDeletionAnswer } from "../../protocol/purge.ts";
 import { expressPath } from "../../protocol/routes.ts";
 import { endsWithFooter } from "../../replica/footer.ts";
 import { closeOpened, type Opened } from "../../replica/opened.ts";
@@ -37,9 +38,9 @@ async function deleteBlob(context: BlobContext, req: Request, res: Response): Pr
   authorize(context, req, {});
   const isLifted = req.query["lift"] !== undefined;
   const { deletedBlobs } = context.objects;
-  const copies = await (isLifted ? deletedBlobs.allow(key) : deletedBlobs.add(key, closeSignal(res)));
+  const outcome = isLifted ? { nodes: await deletedBlobs.allow(key) } : await deletedBlobs.add(key, closeSignal(res));
   context.log.warn({ key }, `an operator ${isLifted ? "allowed" : "deleted"} ${key}`);
-  sendJson(res, 200, { key, deleted: !isLifted, nodes: copies });
+  sendJson(res, 200, { key, deleted: !isLifted, ...outcome } satisfies BlobDeletionAnswer);
 }
 
 /** Answers GET and HEAD for a blob. */

@@ -25,11 +25,12 @@ import { ScanBudget } from "../../metadata/store/scan-budget.ts";
 import type { ListQuery } from "../../objects/lookup.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import { AS_OF } from "../../protocol/files.ts";
-import { admitList, authorize } from "../../serving/authorize.ts";
+import { admitList } from "../../serving/authorize.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 import { changeSettings, settingsJson } from "./bucket-settings.ts";
 import { answerFeed } from "./feed.ts";
 import { listHistory, versionJson } from "./history.ts";
+import { answerPurge } from "./purge.ts";
 import { answerShare } from "./share.ts";
 
 const LIMIT_MAX_COUNT = 1_000;
@@ -47,7 +48,7 @@ export async function answerBucket(exchange: ObjectExchange, bucket: string, que
   if (bucket !== "") checkBucket(bucket);
   if (req.method === "GET" || req.method === "HEAD") return answerGet(exchange, bucket, query);
   if (req.method === "POST") return answerForm(exchange, bucket, query);
-  if (req.method === "DELETE" && bucket === "") return purgeDeleted(exchange);
+  if (req.method === "DELETE" && bucket === "") return answerPurge(exchange, query);
   if (req.method !== "PUT" || bucket === "" || !isJson(req)) {
     throw new CaskError("BAD_REQUEST", "the object key is missing: use /files/BUCKET/NAME");
   }
@@ -81,17 +82,6 @@ function answerForm(exchange: ObjectExchange, bucket: string, query: URLSearchPa
   if (query.has("delete")) return deleteBucket(exchange, bucket);
   if (query.has("settings")) return saveSettings(exchange, bucket, query.get("settings"));
   throw new CaskError("BAD_REQUEST", "the object key is missing: use /files/BUCKET/NAME");
-}
-
-/** `DELETE /files/?deleted` */
-async function purgeDeleted({ context, req, res }: ObjectExchange): Promise<void> {
-  authorize(context, req, {});
-  if (!/\?deleted$/.test(req.url as string)) {
-    throw new CaskError("BAD_REQUEST", "DELETE /files/ supports only ?deleted, which purges deleted objects");
-  }
-  const copies = await context.objects.history.purgeDeleted();
-  context.log.warn({}, "an operator purged the deleted objects");
-  sendJson(res, 200, { nodes: copies });
 }
 
 async function listBuckets(exchange: ObjectExchange, query: URLSearchParams): Promise<void> {

@@ -460,7 +460,12 @@ export function openApi(version: string) {
           "purgeDeleted",
           "Remove the bytes of deleted objects from all nodes now",
           { 200: "The number of nodes that know it" },
-          { parameters: [{ ...inQuery("deleted", "Without a value"), required: true, allowEmptyValue: true }] },
+          {
+            parameters: [
+              { ...inQuery("deleted", "Without a value"), required: true, allowEmptyValue: true },
+              inQuery("place", "Only this blob hash, `bucket/key` or `bucket/prefix/`"),
+            ],
+          },
         ),
       },
       [openApiPath("bucket")]: bucket,

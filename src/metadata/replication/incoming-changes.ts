@@ -9,7 +9,7 @@ import { DELETED_BLOBS } from "../store/gc.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { SIDECARS } from "../store/predicates.ts";
 import { catchingUp } from "../store/sqlite-file.ts";
-import { LAST_PURGE } from "../store/versions/horizons.ts";
+import { LAST_PLACE_PURGE, LAST_PURGE } from "../store/versions/horizons.ts";
 
 /** Received changes that take longer than this to store are tracked as unstored. */
 const APPLY_SLOW_MS = 500;
@@ -198,9 +198,8 @@ export class IncomingChanges {
 
 function isRemoval({ bucket, name, state }: VersionRecord): boolean {
   const isEndedSidecar = state === "gone" && name.startsWith(SIDECARS);
-  return (
-    bucket === SYSTEM_BUCKET && (isEndedSidecar || name.startsWith(DELETED_BLOBS.prefix) || name === LAST_PURGE.prefix)
-  );
+  const isPurge = name === LAST_PURGE.prefix || name === LAST_PLACE_PURGE.prefix;
+  return bucket === SYSTEM_BUCKET && (isEndedSidecar || name.startsWith(DELETED_BLOBS.prefix) || isPurge);
 }
 
 function isOfDisk(error: unknown): boolean {

@@ -35,6 +35,7 @@ import { GONE, LIVE, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 import { expanded, joinVector, vectorsFor } from "./version-vectors.ts";
 import { noteRemoval } from "./versions/erasure.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
+import type { EndedEntry } from "./versions/purged-places.ts";
 
 /** A row is purged this long after its data is due, so that every node has removed the data by then. */
 export const PURGE_AFTER_MS = 86_400_000;
@@ -231,6 +232,15 @@ export function beginLeftoverRemoval(db: SqliteFile, untilMs: number, limit: num
   return beginRemovalOf(db, rows);
 }
 
+/** Like `beginRemoval`, for ended rows that an operator has purged. It leaves out those that may still be needed. */
+export function beginRemovalByIds(db: SqliteFile, ids: readonly string[], settled: Vector): EndedRow[] {
+  const limits = [db.nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
+  const select = `SELECT * FROM versions WHERE id = ? AND state = ${GONE} AND removed = 0
+    AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")}`;
+  const rows = ids.flatMap((id) => db.all<VersionRow>(select, id, ...limits, ...limits));
+  return beginRemovalOf(db, rows);
+}
+
 function leftoverRows(db: SqliteFile, untilMs: number, limit: number, settled: Vector): VersionRow[] {
   const settledJson = JSON.stringify(expanded(db, settled));
   const selectRefused = `SELECT * FROM versions INDEXED BY aborted WHERE ${WAS_ABORTED} AND changed_ms <= ?
@@ -289,17 +299,17 @@ function formerContents(db: SqliteFile, id: string): EndedRow[] {
 }
 
 export function endRemoval(db: SqliteFile, ids: readonly string[]): void {
-  let firstEndMs = Number.POSITIVE_INFINITY;
+  const removed: EndedEntry[] = [];
   for (const id of ids) {
     const row = rowOf(db, id);
     // A peer's rewrite may have given the row other blobs since `beginRemoval`.
     if (!row || (isRewritten(row.details) && withIntactParts(row).details.parts.some(({ key }) => !isDeleted(db, key))))
       continue;
     db.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
-    if (!isMarkerRow(row)) firstEndMs = Math.min(firstEndMs, row.changed_ms);
+    if (!isMarkerRow(row)) removed.push({ id, bucket: row.bucket, name: row.name, changed_ms: row.changed_ms });
     if (uploadOf(row) !== null && row.size > 0 && isIntact(row)) dropHashes(db, row);
   }
-  noteRemoval(db, firstEndMs);
+  noteRemoval(db, removed);
 }
 
 /** The row of a part would reveal hashes of the plaintext after its object was encrypted. */

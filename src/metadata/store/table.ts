@@ -27,6 +27,7 @@ import * as imported from "./versions/imported.ts";
 import { lastAclChangeMs } from "./versions/inheritance.ts";
 import * as placing from "./versions/placing.ts";
 import * as past from "./versions/point-in-time.ts";
+import * as purgedPlaces from "./versions/purged-places.ts";
 import { isUntrackedContent } from "./versions/rewrites.ts";
 import * as space from "./versions/space.ts";
 import * as versions from "./versions/versions.ts";
@@ -39,7 +40,8 @@ const QUERIES = {
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "deletedByKey", "isDeleted", "hasEnded"),
   ...pick(gc, "deletionOf", "nextDeletedBlob", "hasDeletedBlobs", "hasOldDeletions", "bansSince"),
-  ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "knownSinceMs", "bornMs"),
+  ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "purgeMark", "knownSinceMs", "bornMs"),
+  ...pick(purgedPlaces, "hasPurgedPlaces", "purgedPage", "countInPlace"),
   ...pick(outgoing, "answer", "changes"),
   ...pick(rowRepair, "page", "isDamaged"),
   ...pick(localState, "isComplete", "tokens", "recall"),
@@ -93,6 +95,7 @@ const DESPITE_BACKLOG: ReadonlySet<string> = new Set<keyof typeof QUERIES>([
   "savedProgress",
   "bornMs",
   "lastPurgeMs",
+  "purgeMark",
   "erasureTask",
   "hasErased",
   // A blob may be refused as soon as its ban has arrived.

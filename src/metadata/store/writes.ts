@@ -19,6 +19,7 @@ import { finishErasure, vacuum } from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
 import { amendImported, placeImported, removeImported } from "./versions/imported.ts";
 import { place, replaceParts } from "./versions/placing.ts";
+import { forgetPurgedPlace } from "./versions/purged-places.ts";
 import { adoptContent, rewrite } from "./versions/rewrites.ts";
 import { resizeLog } from "./versions/space.ts";
 
@@ -111,6 +112,7 @@ export const WRITES = {
 
   beginRemoval: write(gc.beginRemoval, LONG, LOCAL),
   beginLeftoverRemoval: write(gc.beginLeftoverRemoval, LONG, LOCAL),
+  beginRemovalByIds: write(gc.beginRemovalByIds, LONG, LOCAL),
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
   forgetOldDeletions: write(gc.forgetOldDeletions, LONG, LOCAL),
@@ -119,6 +121,7 @@ export const WRITES = {
   resizeLog: write(resizeLog, LONG, LOCAL, ANY_TIME, { renewsToken: false }),
   vacuum: write(vacuum, LONG, LOCAL, { renewsToken: false }),
   finishErasure: write(finishErasure, LONG),
+  forgetPurgedPlace: write(forgetPurgedPlace, { changesRecords: "always" }),
   correctPast: write(horizons.correctPast, LONG, LOCAL),
   noteBirth: write(horizons.noteBirth),
 

@@ -12,7 +12,7 @@ export class BanSweep {
   private readonly options: DeletionSweepOptions;
   /** The changes whose bans are carried out. */
   private position: Vector = {};
-  private lastPass = { endedMs: 0, banCount: 0, purgeMs: 0 };
+  private lastPass = { endedMs: 0, banCount: 0, purgeMark: 0 };
 
   constructor(options: DeletionSweepOptions) {
     this.options = options;
@@ -23,8 +23,8 @@ export class BanSweep {
     const { metastore, tryRemove } = this.options;
     const { table, clock } = metastore;
     const isPassDue = Math.abs(clock.wallMs() - this.lastPass.endedMs) >= PAUSE_PER_BAN_MS * this.lastPass.banCount;
-    const purgeMs = table.lastPurgeMs();
-    const coversAll = isPassDue || purgeMs !== this.lastPass.purgeMs;
+    const purgeMark = table.purgeMark();
+    const coversAll = isPassDue || purgeMark !== this.lastPass.purgeMark;
     const position = table.versionVector();
     const bans = coversAll ? table.deletedByKey() : table.bansSince(this.position);
     const pacer = metastore.pacer(signal);
@@ -36,7 +36,7 @@ export class BanSweep {
     }
     if (!areGone) return false;
     this.position = position;
-    if (coversAll) this.lastPass = { endedMs: clock.wallMs(), banCount: pacer.itemCount, purgeMs };
+    if (coversAll) this.lastPass = { endedMs: clock.wallMs(), banCount: pacer.itemCount, purgeMark };
     return true;
   }
 }

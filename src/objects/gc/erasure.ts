@@ -11,7 +11,7 @@ const RETRY_MS = 5_000;
 export interface ErasureOptions
   extends Uses<"metastore" | "replicator" | "view">,
     Pick<OpenedBackend, "backend" | "segments"> {
-  readonly collector: Pick<GarbageCollector, "collectedPurgeMs">;
+  readonly collector: Pick<GarbageCollector, "collectedPurgeMark" | "placeSweep">;
   readonly writes: Pick<WriteState, "look" | "volume">;
   /** Called with a corrupt replica, which keeps its segment until it is quarantined. */
   readonly onCorrupt: (key: Key) => void;
@@ -37,7 +37,7 @@ export interface PurgeStatus {
 /** After a purge, erases what garbage collection leaves in segments, in quarantine and in the metadata database. */
 export class Erasure {
   private readonly options: ErasureOptions;
-  private readonly purgeAtStartMs: number;
+  private readonly purgeMarkAtStart: number;
   private begunTask: string | undefined;
   private left: { versions: number; needs_restart: boolean; needs_bytes?: number | undefined } = {
     versions: 0,
@@ -46,17 +46,17 @@ export class Erasure {
 
   constructor(options: ErasureOptions) {
     this.options = options;
-    this.purgeAtStartMs = options.metastore.table.lastPurgeMs();
+    this.purgeMarkAtStart = options.metastore.table.purgeMark();
   }
 
   async step(signal: AbortSignal): Promise<StepResult> {
     const { metastore, replicator, backend, segments, collector, onCorrupt } = this.options;
     const task = metastore.table.erasureTask();
-    const purgeMs = metastore.table.lastPurgeMs();
-    if (task === null || collector.collectedPurgeMs !== purgeMs) return "idle";
+    const purgeMark = metastore.table.purgeMark();
+    if (task === null || collector.collectedPurgeMark !== purgeMark) return "idle";
     if (task !== this.begunTask) segments?.beginErasure();
     this.begunTask = task;
-    this.left.versions = metastore.table.countUnremoved();
+    this.left.versions = metastore.table.countUnremoved() + collector.placeSweep.leftCount;
     let hasMetBacklog = false;
     await backend.deleteQuarantined?.((key) => {
       hasMetBacklog ||= metastore.backlog.isHalfApplied;
@@ -69,7 +69,7 @@ export class Erasure {
       for (const key of corrupt) onCorrupt(key);
       if (segment === null) break;
     }
-    const database = await metastore.write("vacuum", purgeMs === this.purgeAtStartMs, await this.vacuumRoomBytes());
+    const database = await metastore.write("vacuum", purgeMark === this.purgeMarkAtStart, await this.vacuumRoomBytes());
     this.left.needs_bytes = typeof database === "object" ? database.lackingBytes : undefined;
     this.left.needs_restart = database === "large";
     if (database === "busy" || this.left.needs_bytes || segments?.unerasedCount) return { afterMs: RETRY_MS };

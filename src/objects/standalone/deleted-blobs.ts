@@ -16,6 +16,9 @@ export interface DeletedBlobsOptions extends Uses<"metastore" | "replicator" | "
   readonly get: Pick<Get, "size" | "openRange">;
 }
 
+/** What the cluster had of a blob when an operator deleted it. `unknown`: no replica could be read. */
+export type FormerBlobState = "stored" | "absent" | "banned" | "unknown";
+
 /** Content-addressed blobs that an operator has deleted. Each has a record, which blocks new uploads of it. */
 export class DeletedBlobs {
   private readonly options: DeletedBlobsOptions;
@@ -25,33 +28,40 @@ export class DeletedBlobs {
   }
 
   /**
-   * Deletes a blob on all nodes and for ever. Resolves with the number of nodes that know it. Rejects with FORBIDDEN if
-   * it is the data of an object, and with DONT_KNOW if it may be.
+   * Deletes a blob on all nodes and for ever. Resolves with the number of nodes that know it, and with what the blob
+   * was. Rejects with FORBIDDEN if it is the data of an object, and with DONT_KNOW if it may be.
    */
-  add(blobHash: Key, signal?: AbortSignal): Promise<number> {
+  async add(blobHash: Key, signal?: AbortSignal): Promise<{ readonly nodes: number; readonly was: FormerBlobState }> {
     const { metastore, replicator, onRemoval } = this.options;
+    let was: FormerBlobState = "banned";
     const store = async ({ silent }: Known) => {
-      if (!this.has(blobHash)) await this.refuseObjectData(blobHash, silent, signal);
+      if (!this.has(blobHash)) was = await this.refuseObjectData(blobHash, silent, signal);
       await metastore.records.put(DELETED_BLOBS, blobHash, {}).then(onRemoval);
     };
-    return replicator.write({ needs: "order", store });
+    const nodes = await replicator.write({ needs: "order", store });
+    return { nodes, was };
   }
 
   /**
    * A footer marks the data of an object in any state, even if its metadata is lost. If no replica can be read, the
    * metadata decides, because a replica may still come back from a disk or from quarantine.
    */
-  private async refuseObjectData(blobHash: Key, silent: readonly string[], signal?: AbortSignal): Promise<void> {
+  private async refuseObjectData(
+    blobHash: Key,
+    silent: readonly string[],
+    signal?: AbortSignal,
+  ): Promise<FormerBlobState> {
     const { get, metastore, replicator } = this.options;
     const tail = await readTail(get, blobHash, signal).catch((error: unknown) => ({ error }));
     if ("bytes" in tail) {
       if (endsWithFooter(tail.bytes)) throw belongsToObject(blobHash, readFooter(tail.bytes));
-      return;
+      return "stored";
     }
     const knowsAllObjects = silent.length === 0 && replicator.provides("completeCopy");
     const object = (await findReferences(metastore, [blobHash], signal)).get(blobHash);
     if (object) throw belongsToObject(blobHash, object);
-    if (knowsAllObjects || hasCode(tail.error, "NOT_FOUND")) return;
+    if (hasCode(tail.error, "NOT_FOUND")) return "absent";
+    if (knowsAllObjects) return "unknown";
     const reason = messageOf(tail.error);
     throw new CaskError("DONT_KNOW", `nothing was deleted, because it may be the data of an object: ${reason}`);
   }

@@ -84,11 +84,11 @@ it("removes leftovers early", async () => {
 it("does not finish a purge while a banned replica can't be removed", async () => {
   const { metastores, collector } = await openPair(jest.fn().mockRejectedValueOnce(new Error("EIO")));
   await metastores.a.records.atomically((batch) => batch.put(DELETED_BLOBS, `sha1:${"a".repeat(40)}`, {}));
-  jest.spyOn(metastores.a.table, "lastPurgeMs").mockReturnValue(1);
+  jest.spyOn(metastores.a.table, "purgeMark").mockReturnValue(1);
   await collector.step(signal);
-  expect(collector.collectedPurgeMs).toBe(0);
+  expect(collector.collectedPurgeMark).toBe(0);
   await collector.step(signal);
-  expect(collector.collectedPurgeMs).toBe(1);
+  expect(collector.collectedPurgeMark).toBe(1);
 });
 
 it("ends an abandoned upload when all members respond", async () => {

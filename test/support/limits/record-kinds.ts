@@ -219,6 +219,9 @@ const OBJECT_KINDS = [
   parts("parts", { quota_bytes: null }),
   parts("parts with a quota", HUGE_QUOTA),
   kind("deleted blobs", 200, ["DELETED_BLOBS"], deleteBlob),
+  kind("purged places", 100, ["PURGED_PLACES"], (server, number) =>
+    server.api(`DELETE /files/?deleted&place=docs/${number}`),
+  ),
 ];
 
 export const RECORD_KINDS: readonly RecordKind[] = [...ACCESS_KINDS, ...BUCKET_KINDS, ...OBJECT_KINDS];
@@ -226,7 +229,7 @@ export const RECORD_KINDS: readonly RecordKind[] = [...ACCESS_KINDS, ...BUCKET_K
 const NOT_MEASURED: readonly { readonly why: string; readonly names: readonly string[] }[] = [
   {
     why: "A cluster has one, or one for each master key.",
-    names: ["LAST_PURGE", "LAST", "FIRST_RESTORE", "ORIGIN", "FLAGS"],
+    names: ["LAST_PURGE", "LAST_PLACE_PURGE", "LAST", "FIRST_RESTORE", "ORIGIN", "FLAGS"],
   },
   {
     why: "There is one for each backup target, or each queue that has sent events.",

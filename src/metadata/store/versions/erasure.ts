@@ -9,14 +9,15 @@ import { IS_NOT_MARKER, PARTS } from "../predicates.ts";
 import { reset, valueIn } from "../registers.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { GONE } from "../stored-row.ts";
-import { lastPurgeMs } from "./horizons.ts";
+import { lastPurgeMs, purgeMark } from "./horizons.ts";
+import { type EndedEntry, hasPurgedPlaces, isPurgedWithPlace } from "./purged-places.ts";
 import { NEEDS_VACUUM } from "./rewrites.ts";
 
 /** Local state: how often this node has removed purged data, and the last task that it has finished. */
 const REMOVALS = "purge-removals";
 const FINISHED = "purge-finished";
 
-/** A register for each node: the time of the last purge that it has finished. */
+/** A register for each node: the `purgeMark` that it has finished. */
 const ERASED = "erased/";
 
 /** A database of this size is vacuumed within a few seconds. Writes wait for it. */
@@ -27,27 +28,31 @@ const VACUUM_SPACE_FACTOR = 2.1;
 
 const COUNTED_MAX_COUNT = 10_000;
 
-/** Must be called when the data of a row was removed. A node may learn of a purged row long after the purge. */
-export function noteRemoval(db: SqliteFile, endedMs: number): void {
-  if (endedMs <= lastPurgeMs(db)) remember(db, REMOVALS, (recall<number>(db, REMOVALS) ?? 0) + 1);
+/** Must be called when the data of rows was removed. A node may learn of a purged row long after the purge. */
+export function noteRemoval(db: SqliteFile, rows: readonly EndedEntry[]): void {
+  const purgeMs = lastPurgeMs(db);
+  const hasPlaces = hasPurgedPlaces(db);
+  const isPurged = (row: EndedEntry) =>
+    row.changed_ms <= purgeMs || (hasPlaces && isPurgedWithPlace(db, row, db.nowMs));
+  if (rows.some(isPurged)) remember(db, REMOVALS, (recall<number>(db, REMOVALS) ?? 0) + 1);
 }
 
 /** Returns a text that changes whenever this node gets more to erase, or null if it has finished. */
 export function erasureTask(db: SqliteFile): string | null {
-  const purgeMs = lastPurgeMs(db);
-  const task = `${purgeMs}/${recall<number>(db, REMOVALS) ?? 0}`;
-  return purgeMs === 0 || task === recall(db, FINISHED) ? null : task;
+  const mark = purgeMark(db);
+  const task = `${mark}/${recall<number>(db, REMOVALS) ?? 0}`;
+  return mark === 0 || task === recall(db, FINISHED) ? null : task;
 }
 
 export function finishErasure(db: SqliteFile, task: string, uuid: string): void {
   if (task !== erasureTask(db)) return;
   remember(db, FINISHED, task);
-  reset(db, ERASED + uuid, lastPurgeMs(db));
+  reset(db, ERASED + uuid, purgeMark(db));
 }
 
 /** Whether a node is known to have finished the last purge. */
 export function hasErased(db: SqliteFile, uuid: string): boolean {
-  return [0, valueIn(db, ERASED + uuid)].includes(lastPurgeMs(db));
+  return [0, valueIn(db, ERASED + uuid)].includes(purgeMark(db));
 }
 
 /** Counts the purged versions whose data this node has not removed yet. Parts count with their upload. */

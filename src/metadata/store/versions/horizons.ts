@@ -17,6 +17,9 @@ import { GONE, LIVE, OPEN } from "../stored-row.ts";
 /** Written when an operator purges the deleted objects. */
 export const LAST_PURGE = collection("purged-files", {});
 
+/** Written when an operator purges one blob, key or prefix. It removes nothing, and only starts the erasure. */
+export const LAST_PLACE_PURGE = collection("purged-place", {});
+
 /** The *horizon* of a bucket: a node has removed the data of a version that ended then, so all nodes do. */
 const HORIZON = "removed/";
 
@@ -37,6 +40,11 @@ export function raiseHorizon(db: SqliteFile, bucket: string, endedMs: number): v
   if (bucket !== SYSTEM_BUCKET) raise(db, HORIZON + bucket, endedMs);
 }
 
+/** Notes that versions of a bucket which ended before this time may be missing. */
+export function raiseKnownSince(db: SqliteFile, bucket: string, sinceMs: number): void {
+  raise(db, KNOWN + bucket, sinceMs);
+}
+
 /** When an operator last purged the deleted objects, or 0. */
 export function purgedMs(db: SqliteFile, nowMs: number): number {
   return unlessFuture(lastPurgeMs(db), nowMs);
@@ -48,7 +56,16 @@ export function lastPurgeMs(db: SqliteFile): number {
   return purge.state === "present" ? (purge.timesMs[0] ?? 0) : 0;
 }
 
-function unlessFuture(ms: number, nowMs: number): number {
+/**
+ * Returns a number that changes with each purge of either kind, and is 0 before the first. It is a sum of two times,
+ * because the greater one would hide each purge that follows one with a clock that was ahead.
+ */
+export function purgeMark(db: SqliteFile): number {
+  const ofPlace = readRecord(db, LAST_PLACE_PURGE, "");
+  return lastPurgeMs(db) + (ofPlace.state === "present" ? (ofPlace.timesMs[0] ?? 0) : 0);
+}
+
+export function unlessFuture(ms: number, nowMs: number): number {
   return ms > nowMs + DIFFERENCE_MAX_MS ? 0 : Math.min(ms, nowMs);
 }
 

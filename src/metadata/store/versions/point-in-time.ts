@@ -10,6 +10,7 @@ import { IS_MARKER, MODIFIED, PUBLISHED_MS } from "../predicates.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { horizonMs } from "./horizons.ts";
 import { CURRENT, ENDED, MAY_PAUSE, type MayPause, OLD, type RowCondition, type RowSet, rowsOf } from "./key-rows.ts";
+import { hasPurgedPlaces, purgeTimesOf } from "./purged-places.ts";
 import { type KeySource, listKeys, type Parse } from "./walk.ts";
 
 const ALL = [CURRENT, OLD, ENDED];
@@ -81,7 +82,7 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
       const publicity = isMadePublic(then, then, options.atMs) && ({ isMadePublic: true } as const);
       return { ...then, etag, change: now ? "replaced" : "deleted", ...publicity };
     }
-    const change = options.isKept ? "added" : "unknown";
+    const change = past.historyOf(name).isKept ? "added" : "unknown";
     return now && { ...now, details: { ...now.details, parts: [] }, etag, change };
   }
   // Undoing a rollback needs the present state, which is uncertain while a skewed timestamp is about to be reached.
@@ -118,6 +119,7 @@ class Past {
   private readonly nowMs: number;
   private readonly isKept: boolean;
   private readonly removedUntilMs: number;
+  private readonly hasPurgedPlaces: boolean;
 
   constructor(db: SqliteFile, bucket: string, { atMs, nowMs = Number.MAX_SAFE_INTEGER, isKept = false }: AtOptions) {
     this.db = db;
@@ -126,6 +128,15 @@ class Past {
     this.nowMs = nowMs;
     this.isKept = isKept;
     this.removedUntilMs = horizonMs(db, bucket, nowMs);
+    this.hasPurgedPlaces = hasPurgedPlaces(db, bucket);
+  }
+
+  /** The history of a key is that of its bucket, unless an operator has purged a place around it. */
+  historyOf(name: string): { readonly isKept: boolean; readonly removedUntilMs: number } {
+    const { db, bucket, atMs, nowMs, isKept, removedUntilMs } = this;
+    if (!this.hasPurgedPlaces) return { isKept, removedUntilMs };
+    const { purgedMs, knownSinceMs } = purgeTimesOf(db, { bucket, name }, nowMs);
+    return { isKept: isKept && atMs >= knownSinceMs, removedUntilMs: Math.max(removedUntilMs, purgedMs) };
   }
 
   /**
@@ -176,7 +187,8 @@ class Past {
   }
 
   private *versionAt(location: ObjectLocation, parse: Parse, isOver: HasHappened): Search<ObjectVersion | null> {
-    const { db, atMs, isKept, removedUntilMs } = this;
+    const { db, atMs } = this;
+    const { isKept, removedUntilMs } = this.historyOf(location.name);
     const skippable = this.wasPublishedLater();
     function* begun(sets: readonly RowSet[], afterMs = Number.NEGATIVE_INFINITY): Generator<Version | MayPause> {
       for (const row of rowsOf(db, sets, location, { skippable })) {

@@ -1,0 +1,109 @@
+/** `cask purge PLACE`. */
+
+import type { Cask } from "../client/cask-on-node.ts";
+import { SystemClock } from "../core/async/clock.ts";
+import { CaskError, hasCode, messageOf } from "../core/errors.ts";
+import { formatCount } from "../core/format.ts";
+import { formatPlace, isPrefix, type Place, parsePlace } from "../core/place.ts";
+import { quoted } from "../core/printable.ts";
+import type { PlaceContents, PurgeAnswer } from "../protocol/purge.ts";
+import { pathTo } from "../protocol/routes.ts";
+import type { NodeStatus } from "../protocol/status.ts";
+import type { Terminal } from "./terminal.ts";
+
+const POLL_MS = 200;
+const NOTE_AFTER_MS = 3_000;
+/** The nodes go on by themselves afterwards. */
+const WAIT_MAX_MS = 60_000;
+
+/** Erases what was deleted in one place, and waits until the running nodes have done so. */
+export async function purgePlace(cask: Cask, terminal: Terminal, text: string, { yes = false }): Promise<void> {
+  const place = parsePlace(text);
+  const question = `Erase ${describeScope(place)} from every drive? That can't be undone.`;
+  if (!yes && !(await terminal.confirm(question))) throw new CaskError("BAD_REQUEST", "nothing was purged");
+  const answer = await requestPurge(cask, place);
+  const unfinished = await waitForErasure(cask, terminal);
+  const lines = [
+    ...describeOutcome(place, answer, unfinished === null),
+    ...(unfinished === null ? [] : [`${unfinished}. The nodes finish by themselves, and "cask status" shows that`]),
+  ];
+  await terminal.result({ place: formatPlace(place), ...answer, finished: unfinished === null }, lines);
+  terminal.note(`backups keep it until you run: cask backup erase TARGET ${quoted(formatPlace(place))}`);
+}
+
+function describeScope(place: Place): string {
+  if ("blob" in place) return `the deleted blob ${place.blob}`;
+  return `the deleted and overwritten versions ${isPrefix(place) ? "under" : "of"} ${formatPlace(place)}`;
+}
+
+async function requestPurge(cask: Cask, place: Place): Promise<PurgeAnswer> {
+  const path = `${pathTo("buckets")}?deleted&place=${encodeURIComponent(formatPlace(place))}`;
+  try {
+    return await cask.requests.json<PurgeAnswer>(path, { method: "DELETE" });
+  } catch (error) {
+    // A node of 0.10 refuses any further parameter with these words.
+    if (!hasCode(error, "BAD_REQUEST") || !error.message.includes("supports only ?deleted, which")) throw error;
+    throw new CaskError("NOT_BUILT", "nothing was purged, because the node can't purge one place: upgrade all nodes");
+  }
+}
+
+function describeOutcome(place: Place, { versions, banned }: PurgeAnswer, isFinished: boolean): string[] {
+  const name = formatPlace(place);
+  const erased = (what: string) => (isFinished ? `erased ${what} from every drive` : `purged ${what}`);
+  if ("blob" in place || !versions) {
+    return [banned ? erased(name) : `${name} is neither stored nor banned. If it has never been, check the hash`];
+  }
+  const hint = isPrefix(place) ? "" : "; a prefix ends with a slash";
+  const outcome =
+    versions.deleted > 0 || versions.incomplete
+      ? erased(`${countOf(versions, "deleted", "deleted or overwritten version")} of ${name}`)
+      : `${name} has no deleted or overwritten versions whose data is still kept${hint}`;
+  return [outcome, ...describeKept(versions)];
+}
+
+function describeKept(versions: PlaceContents): string[] {
+  const lines: string[] = [];
+  if (versions.current > 0) lines.push(`NOT erased, because not deleted: ${countOf(versions, "current", "object")}`);
+  if (versions.noncurrent > 0) {
+    lines.push(
+      `NOT erased, because versioning keeps them: ${countOf(versions, "noncurrent", "noncurrent version")}. ` +
+        "Delete them by their version ids with an S3 client, and purge again",
+    );
+  }
+  return lines;
+}
+
+function countOf(versions: PlaceContents, state: "deleted" | "current" | "noncurrent", noun: string): string {
+  return `${versions.incomplete ? "at least " : ""}${formatCount(versions[state], noun)}`;
+}
+
+/** Resolves with null once all nodes have finished. If waiting does not help or takes long, says where data remains. */
+async function waitForErasure(cask: Cask, terminal: Terminal): Promise<string | null> {
+  const clock = new SystemClock();
+  const begunMs = clock.nowMs();
+  let hasNoted = false;
+  for (;;) {
+    // The pause comes first, because another node may answer, and must have heard of the purge by then.
+    await clock.sleep(POLL_MS);
+    let status: NodeStatus;
+    try {
+      status = await cask.requests.json<NodeStatus>(pathTo("status"));
+    } catch (error) {
+      return `it is unknown whether all nodes have erased it: ${messageOf(error)}`;
+    }
+    const { node, members, purge } = status;
+    if (!purge) return null;
+    const unfinished = [...(purge.finished_here ? [] : [node.base_url]), ...purge.other_nodes];
+    const down = members.filter(({ state }) => state !== "alive").map(({ base_url }) => base_url);
+    const needsOperator = purge.needs_restart || purge.needs_bytes !== undefined;
+    const waitedMs = clock.nowMs() - begunMs;
+    if (unfinished.every((url) => down.includes(url)) || needsOperator || waitedMs >= WAIT_MAX_MS) {
+      const nodes = unfinished.map((url) => (down.includes(url) ? `${url} (down)` : url));
+      return `NOT erased yet on ${nodes.join(", ")}`;
+    }
+    if (!hasNoted && waitedMs >= NOTE_AFTER_MS) {
+      terminal.note(`waiting for ${unfinished.join(", ")}. The purge goes on if you interrupt this command`);
+      hasNoted = true;
+    }
+  }
+}
