@@ -66,6 +66,13 @@ export interface SavedBlob {
   readonly blob: string;
 }
 
+/** An operator has deleted the blob with this SHA-1. Only change files have lifted bans. */
+export interface SavedBan {
+  readonly kind: "ban";
+  readonly ban: string;
+  readonly isLifted?: true | undefined;
+}
+
 /** Only in a change file: an object key that has changed. All its versions follow. */
 export interface ChangedKey {
   readonly kind: "changedKey";
@@ -75,7 +82,7 @@ export interface ChangedKey {
 export type SavedVersion = SavedObject | SavedNoncurrent | SavedMarker;
 
 /** A line of a snapshot. */
-export type Saved = SavedPolicy | SavedKey | SavedBucket | SavedVersion | SavedBlob;
+export type Saved = SavedPolicy | SavedKey | SavedBucket | SavedVersion | SavedBan | SavedBlob;
 
 export type Line = Saved | ChangedKey;
 
@@ -83,6 +90,7 @@ export type Line = Saved | ChangedKey;
 const KINDS_BY_FIELD = [
   ["file", "current"],
   ["blob", "blob"],
+  ["ban", "ban"],
   ["key", "changedKey"],
   ["settings", "bucket"],
   ["accessKey", "accessKey"],

@@ -121,7 +121,7 @@ export async function readBeginning(target: Target, name: string): Promise<Parti
     header = first;
   };
   for await (const saved of readSnapshot(target, name, onHeader)) {
-    if (isVersion(saved) || saved.kind === "blob") return { ...header, isEmpty: false };
+    if (isVersion(saved) || saved.kind === "blob" || saved.kind === "ban") return { ...header, isEmpty: false };
   }
   return { ...header, isEmpty: true };
 }

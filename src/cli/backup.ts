@@ -191,7 +191,7 @@ export async function runRestore(
   const result = await terminal.progress("restore", null, (onProgress) =>
     restore({ ...chosen, onProgress: growingWithFiles(onProgress), ...notesTo(terminal) }),
   );
-  const { restored, unchanged, newer, expired, deleted, problems } = result;
+  const { restored, unchanged, newer, expired, deleted, banned, problems } = result;
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)
     throw notInState(result, place, options.exact);
   const isLastState = options.snapshot === undefined && options.at === undefined;
@@ -203,6 +203,7 @@ export async function runRestore(
   ];
   if (newer > 0) lines.push(`kept ${newer} that are newer in the cluster; --replace replaces them`);
   if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new objects`);
+  if (banned) lines.push(`${options.dryRun ? "would ban" : "banned"} ${formatCount(banned, "deleted blob")} again`);
   if (deleted)
     lines.push(
       `left out ${formatCount(deleted, "blob")} that an operator has deleted; to restore one, lift its ban first`,

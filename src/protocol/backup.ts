@@ -35,6 +35,8 @@ export type BackupLine =
   | { readonly file: ParsedRow }
   /** Only with `?versions`: a noncurrent version or a delete marker. */
   | { readonly old: ParsedRow }
+  /** Only with `?bans`, after the versions: a banned blob. With `?since`, a ban that was added or lifted. */
+  | { readonly ban: Key; readonly isLifted?: true }
   | { readonly keys: readonly string[] }
   /** Only with `?uploads`, after the hashes. */
   | JournalSummary
@@ -65,6 +67,8 @@ export type RestoreLine =
   | { readonly accessKey: SealedKey }
   | { readonly accessPolicy: SealedPolicy }
   | { readonly bucket: string; readonly settings: BucketSettings }
+  /** Bans these blobs. */
+  | { readonly bans: { readonly keys: readonly Key[] } }
   /** See `MinioOrigin`. */
   | { readonly isFromMinio: true }
   | { readonly file: RestoredObject; readonly expected?: string | undefined }

@@ -1,6 +1,6 @@
 import { type Request, type RequestHandler, type Response, Router } from "express";
 import { Pacer } from "../../core/async/steps.ts";
-import { CaskError, messageOf } from "../../core/errors.ts";
+import { CaskError, fieldsOf, messageOf } from "../../core/errors.ts";
 import { parseKey } from "../../core/key.ts";
 import { type LineAndBytes, lineAndBytesOf } from "../../http/transfer/line-and-bytes.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
@@ -9,6 +9,7 @@ import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts"
 import { ObjectContent } from "../../objects/object-content.ts";
 import { restoreMarker, restoreObject, restoreVersion } from "../../objects/restore.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
+import { parseHasRequest } from "../../peer/repair-protocol.ts";
 import type { BackupLine, ClusterState } from "../../protocol/backup.ts";
 import {
   accessRequestIn,
@@ -147,8 +148,8 @@ async function restore(context: OperatorContext, req: Request, res: Response): P
 }
 
 /**
- * Restores the settings of a bucket, an access key, a policy, a delete marker, or an object whose contents follow the
- * first line.
+ * Restores the settings of a bucket, an access key, a policy, bans, a delete marker, or an object whose contents
+ * follow the first line.
  */
 export async function restoreLine(
   context: OperatorContext,
@@ -162,6 +163,8 @@ export async function restoreLine(
     await restoreAccess(context, accessRequestIn(given["access"]), requester);
   } else if (given["settings"] !== undefined) {
     await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
+  } else if (given["bans"] !== undefined) {
+    await objects.deletedBlobs.restore(parseHasRequest(fieldsOf(given["bans"])), signal);
   } else if (given["isFromMinio"] === true) {
     await objects.bucketRequests.setMinioOrigin();
   } else if (given["accessKey"] !== undefined) {

@@ -26,7 +26,10 @@ export interface ChangeHeader {
   readonly position?: Vector | undefined;
 }
 
-/** A file has all policies, access keys and bucket settings, then each changed `key` followed by all its versions. */
+/**
+ * A file has all policies, access keys and bucket settings, then each changed `key` followed by all its versions, then
+ * the bans that were added or lifted.
+ */
 export type ChangeLine = Exclude<Line, SavedBlob>;
 
 export function changeName(timeMs: number, suffix: string): string {

@@ -2,7 +2,7 @@
 
 import { hexOf, keyOfHex } from "../../core/key.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
-import type { KeyTable } from "../../storage/key-table.ts";
+import { KeyTable } from "../../storage/key-table.ts";
 import { type ChangedKey, isVersion, type Line, type Saved, type SavedObject, type SavedVersion } from "../lines.ts";
 import { compareLocations } from "../restoring/listed-objects.ts";
 import { readSnapshot } from "../snapshot.ts";
@@ -24,16 +24,30 @@ type ObjectLine = SavedVersion | ChangedKey;
 /** Streams the lines of a state, whose chain must be verified. Rejects as `readSnapshot` does. */
 export function readState(target: Target, state: SavedState): AsyncGenerator<Saved> {
   const lines = state.chain.length === 0 ? readSnapshot(target, state.snapshot) : mergedLines(target, state);
-  return state.blobs?.count ? withBlobs(lines, state.blobs) : lines;
+  const isPlainSnapshot = state.chain.length === 0 && !state.blobs?.count;
+  return isPlainSnapshot ? lines : withBlobsAndBans(lines, state.blobs ?? new KeyTable());
 }
 
-async function* withBlobs(lines: AsyncIterable<Saved>, blobs: KeyTable): AsyncGenerator<Saved> {
+/** Adds the blobs of the lists, and leaves out banned ones. In `lines`, all bans precede the blobs, the oldest first. */
+async function* withBlobsAndBans(lines: AsyncIterable<Saved>, listed: KeyTable): AsyncGenerator<Saved> {
+  const bans = new KeyTable();
   for await (const line of lines) {
-    // Only the end of a damaged snapshot reveals its damage, so a hash may be malformed.
-    const isRepeated = line.kind === "blob" && /^[0-9a-f]{40}$/.test(line.blob) && blobs.has(keyOfHex(line.blob));
-    if (!isRepeated) yield line;
+    if (line.kind === "ban") {
+      if (!isHash(line.ban)) continue;
+      if (line.isLifted) bans.delete(keyOfHex(line.ban));
+      else bans.insert(keyOfHex(line.ban));
+      continue;
+    }
+    const blob = line.kind === "blob" && isHash(line.blob) ? keyOfHex(line.blob) : undefined;
+    if (!blob || !(listed.has(blob) || bans.has(blob))) yield line;
   }
-  for (const key of blobs.keys()) yield { kind: "blob", blob: hexOf(key) };
+  for (const key of listed.keys()) if (!bans.has(key)) yield { kind: "blob", blob: hexOf(key) };
+  for (const key of bans.keys()) yield { kind: "ban", ban: hexOf(key) };
+}
+
+/** Only the end of a damaged snapshot reveals its damage, so a hash may be malformed. */
+function isHash(text: string): boolean {
+  return /^[0-9a-f]{40}$/.test(text);
 }
 
 async function* mergedLines(target: Target, { snapshot, chain }: SavedState): AsyncGenerator<Saved> {
@@ -56,13 +70,20 @@ function asVersioned({ placement, ...object }: SavedObject): SavedObject {
   return placement ? { ...object, version: placement } : object;
 }
 
-/** Lets the settings and object keys of a newer file replace those of an older one. Both are sorted by object key. */
+/**
+ * Lets the settings and object keys of a newer file replace those of an older one. Both are sorted by object key. The
+ * bans of the newer file follow those of the older one.
+ */
 async function* overlay(older: AsyncGenerator<Line>, newer: AsyncGenerator<Line>): AsyncGenerator<Line> {
   const nextOlder = async (): Promise<Line | undefined> => (await older.next()).value;
   try {
     let pending = await nextOlder();
-    while (pending && !isAboutObject(pending) && pending.kind !== "blob") pending = await nextOlder();
+    while (pending && isSetting(pending)) pending = await nextOlder();
     for await (const line of newer) {
+      while (line.kind === "ban" && pending && pending.kind !== "blob") {
+        yield pending;
+        pending = await nextOlder();
+      }
       while (line.kind === "changedKey" && pending && isAboutObject(pending)) {
         const order = compareLocations(locationOf(pending), line.key);
         if (order > 0) break;
@@ -76,6 +97,10 @@ async function* overlay(older: AsyncGenerator<Line>, newer: AsyncGenerator<Line>
   } finally {
     await older.return(undefined);
   }
+}
+
+function isSetting({ kind }: Line): boolean {
+  return kind === "policy" || kind === "accessKey" || kind === "bucket";
 }
 
 function isAboutObject(line: Line): line is ObjectLine {

@@ -237,12 +237,12 @@ function hasAll(head: Head, probe: Probe): boolean {
   return !head.isInDoubt && !probe.hasChangedKeys && probe.digest === head.digest;
 }
 
-/** Reads a listing of changes only as far as its first object key. */
+/** Reads a listing of changes only as far as its first object key or ban. */
 async function probeSince(cask: Cask, since: Vector): Promise<Probe> {
   let first: ListingPosition | undefined;
   for await (const line of requestMetadata(cask, since)) {
     if (line.kind === "position") first = line;
-    if (first && line.kind === "changedKey") return { ...first, hasChangedKeys: true };
+    if (first && (line.kind === "changedKey" || line.kind === "ban")) return { ...first, hasChangedKeys: true };
   }
   if (!first) throw new CaskError("DONT_KNOW", "the listing of changes has no position");
   return { ...first, hasChangedKeys: false };

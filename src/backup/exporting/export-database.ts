@@ -23,13 +23,14 @@ export class ExportDatabase {
     };
   }
 
-  /** Loads a snapshot, without its noncurrent versions, in place of any that was loaded before. */
+  /** Loads a snapshot, without its noncurrent versions and bans, in place of any that was loaded before. */
   async load(lines: AsyncIterable<Saved>): Promise<void> {
     this.database.exec("DELETE FROM lines");
     const add = this.database.prepare("INSERT INTO lines VALUES (?)");
     try {
       for await (const line of lines) {
-        if (line.kind !== "noncurrent" && line.kind !== "deleteMarker") add.run(JSON.stringify(line));
+        if (line.kind !== "noncurrent" && line.kind !== "deleteMarker" && line.kind !== "ban")
+          add.run(JSON.stringify(line));
       }
     } catch (error) {
       throw asCaskError(error, "STORAGE_FAILED", "cannot copy the snapshot to the temporary folder (TMPDIR)");

@@ -11,7 +11,7 @@ export interface CatalogEntry extends Partial<Header> {
   readonly number: number;
   /** The cluster's id. It is empty for snapshots of version 0.2, and for the later ones of their cluster. */
   readonly cluster: string;
-  /** Whether the snapshot has neither objects nor blobs. */
+  /** Whether the snapshot has no objects, blobs or bans. A restore skips it, and so would undo any ban in it. */
   readonly isEmpty: boolean;
   /** Why the snapshot can't be read: CORRUPT, BAD_ROOT or STORAGE_FAILED. Only its name is known then. */
   readonly error?: CaskError;

@@ -58,7 +58,7 @@ export interface TimelineOptions {
 /** What a file says about objects and blobs. */
 interface Delta {
   readonly items: ItemTable;
-  /** The object keys that a change file names. Those without an item were deleted. */
+  /** The object keys and banned blobs that a change file names. Those without an item were deleted. */
   readonly named: KeyTable;
 }
 
@@ -199,6 +199,7 @@ export class Timeline {
     const { prefix = "" } = this.options;
     const blank = { group: BLOBS_GROUP, sizeBytes: 0, checksum: 0, firstPoint: 0, lastPoint: 0 };
     if (line.kind === "blob" && prefix === "") items.set(keyOfHex(line.blob), blank);
+    if (line.kind === "ban" && prefix === "" && !line.isLifted) named.insert(keyOfHex(line.ban));
     if (line.kind === "changedKey" && pathOf(line.key).startsWith(prefix)) named.insert(hashOf(line.key));
     if (!(line.kind === "current" && pathOf(line.file).startsWith(prefix))) return;
     const group = this.groups.get(line.file.bucket) ?? this.groups.size + 1;

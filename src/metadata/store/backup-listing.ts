@@ -1,12 +1,15 @@
 /** Lists versions for a backup: all of them, or those of the object keys that have changed. */
 
 import { CaskError } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { covers, type Vector } from "../../peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { decodeVersion } from "./codec.ts";
+import { changedBanRows, DELETED_BLOBS, deletedByKey } from "./gc.ts";
 import { currentVersions, find, NONCURRENT_OF_KEY, type SavedVersion } from "./lists.ts";
 import { IS_VERSION } from "./predicates.ts";
+import { readRecord } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { OPEN, type VersionRow } from "./stored-row.ts";
 import { has, vectorsFor, versionVector } from "./version-vectors.ts";
@@ -25,7 +28,9 @@ const ADD_CHANGED = `INSERT OR IGNORE INTO changed_keys SELECT bucket, name FROM
 export interface BackupQuery {
   /** Whether a full listing has noncurrent versions and delete markers. A listing of changes always has them. */
   readonly withNoncurrent: boolean;
-  /** List only the object keys that have changed after this position. */
+  /** Whether the bans of blobs follow the versions. */
+  readonly withBans?: boolean;
+  /** List only the object keys and bans that have changed after this position. */
   readonly since?: Vector | undefined;
 }
 
@@ -35,6 +40,8 @@ export type BackupItem =
   /** All present versions of this object key follow. If none do, it was deleted. */
   | { readonly changedKey: ObjectLocation }
   | { readonly version: SavedVersion }
+  /** Only a listing of changes has lifted bans. It may repeat a hash. */
+  | { readonly ban: Key; readonly isLifted?: true }
   /** A step has ended without a result, and other work may have its turn. */
   | null;
 
@@ -42,11 +49,15 @@ export type BackupItem =
  * Yields items in key order, from one transaction. Nothing else may use the connection meanwhile. Throws as
  * `assertKnowsChangesSince` does.
  */
-export function listForBackup(db: SqliteFile, { since, withNoncurrent }: BackupQuery): Generator<BackupItem> {
+export function listForBackup(db: SqliteFile, query: BackupQuery): Generator<BackupItem> {
+  const { since, withNoncurrent, withBans } = query;
   function* items(): Generator<BackupItem> {
     yield { position: versionVector(db) };
     if (since) yield* changedObjects(db, since);
     else for (const version of currentVersions(db, withNoncurrent)) yield version && { version };
+    if (!withBans) return;
+    if (since) yield* changedBans(db, since);
+    else for (const ban of deletedByKey(db)) yield { ban };
   }
   return db.atOneMoment(items());
 }
@@ -82,5 +93,18 @@ function* changedObjects(db: SqliteFile, position: Vector): Generator<BackupItem
     for (const row of db.iterate<VersionRow>(NONCURRENT_OF_KEY, bucket, name)) {
       yield { version: { ...decodeVersion(row), isOld: true } };
     }
+  }
+}
+
+/** A damaged record is left out, so that the backup keeps what it knew. */
+function* changedBans(db: SqliteFile, position: Vector): Generator<BackupItem> {
+  for (const rows of changedBanRows(db, position)) {
+    for (const { name } of rows) {
+      const ban = name.slice(DELETED_BLOBS.prefix.length) as Key;
+      const { state } = readRecord(db, DELETED_BLOBS, ban);
+      if (state === "present") yield { ban };
+      if (state === "absent") yield { ban, isLifted: true };
+    }
+    yield null;
   }
 }

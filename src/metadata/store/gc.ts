@@ -341,14 +341,21 @@ export function forgetOldDeletions(db: SqliteFile, nowMs: number, limit: number)
 
 /** Yields those of `deletedByKey` that have changed after a position, and null after each batch of changes. */
 export function* bansSince(db: SqliteFile, position: Vector): Generator<Key | null> {
+  for (const rows of changedBanRows(db, position)) {
+    yield* bansAmong(db, rows);
+    yield null;
+  }
+}
+
+/** Yields the records of bans that were written or lifted after a position, for one batch of changes at a time. */
+export function* changedBanRows(db: SqliteFile, position: Vector): Generator<{ readonly name: string }[]> {
   const changedBans = `SELECT name FROM versions INDEXED BY changes
     WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ?
       AND bucket = '${SYSTEM_BUCKET}' AND name GLOB '${DELETED_BLOBS.prefix}*'`;
   const { since, seen } = vectorsFor(db, position);
   for (const [series, newest] of Object.entries(seen)) {
     for (let last = since[series] ?? 0; last < newest; last += BATCH_COUNT) {
-      yield* bansAmong(db, db.all<{ name: string }>(changedBans, series, last, last + BATCH_COUNT));
-      yield null;
+      yield db.all<{ name: string }>(changedBans, series, last, last + BATCH_COUNT);
     }
   }
 }

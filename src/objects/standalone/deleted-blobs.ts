@@ -66,6 +66,20 @@ export class DeletedBlobs {
     throw new CaskError("DONT_KNOW", `nothing was deleted, because it may be the data of an object: ${reason}`);
   }
 
+  /** Bans the blobs that a backup names. Rejects with BAD_REQUEST, and bans none, if one is the data of an object. */
+  async restore(blobHashes: readonly Key[], signal?: AbortSignal): Promise<void> {
+    const { metastore, replicator, onRemoval } = this.options;
+    const store = async () => {
+      const [owned] = (await findReferences(metastore, blobHashes, signal)).keys();
+      if (owned) throw new CaskError("BAD_REQUEST", `${owned} is the data of an object in this cluster`);
+      await metastore.records.atomically((batch) => {
+        for (const blobHash of blobHashes) batch.put(DELETED_BLOBS, blobHash, {});
+      });
+      onRemoval();
+    };
+    await replicator.write({ needs: "current", store });
+  }
+
   /** Allows uploads of a blob again, also if only a node that is away knows of its deletion. */
   allow(blobHash: Key): Promise<number> {
     const { metastore, replicator } = this.options;
