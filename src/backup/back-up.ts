@@ -1,7 +1,6 @@
 import { type Clock, SystemClock } from "../core/async/clock.ts";
 import { RateLimit } from "../core/async/rate-limit.ts";
-import { retry } from "../core/async/retry.ts";
-import { CaskError, hasCode } from "../core/errors.ts";
+import { CaskError } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { type AnnouncementOptions, announceFailure, whileAnnounced } from "./announcement.ts";
 import { folderOf, lastOfEachWriter, listBlobLists } from "./changes/blob-lists.ts";
@@ -11,7 +10,8 @@ import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, positionOf } from "./cluster-lists.ts";
 import { ContentHashes } from "./content-hashes.ts";
 import { Contents } from "./contents.ts";
-import { Lock, STALE_MS } from "./lock.ts";
+import { listErasureMarks } from "./erasure-marks.ts";
+import { Lock } from "./lock.ts";
 import { keepMissingBlobs } from "./missing-blobs.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
 import { type Header, snapshotName, snapshotPath, writeSnapshot } from "./snapshot.ts";
@@ -20,8 +20,6 @@ import { describeRollbacks, lastSecondWriterReport, SECOND_WRITER } from "./snap
 import { nextHeader } from "./snapshots/next-header.ts";
 import { findOwnCluster } from "./snapshots/own-cluster.ts";
 import type { Target } from "./target.ts";
-
-const LOCK_RETRY_MS = 2_000;
 
 export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "label" | "everySeconds" | "onNote"> {
   readonly target: Target;
@@ -63,7 +61,7 @@ export async function backUp(options: BackupOptions): Promise<BackupResult> {
   const announcement = { ...options, clock: cluster.clock, isEncrypted: options.target.isEncrypted === true };
   let isAnnounced = false;
   try {
-    return await whileLocked(options, cluster.clock, (lock) => {
+    return await Lock.holdWhenFree(options.target, "backup", { ...options, clock: cluster.clock }, (lock) => {
       isAnnounced = true;
       return whileAnnounced(announcement, () => save(options, lock, cluster));
     });
@@ -73,21 +71,11 @@ export async function backUp(options: BackupOptions): Promise<BackupResult> {
   }
 }
 
-/** Takes the target's lock, and waits for it while old snapshots are being removed. */
-async function whileLocked<T>(options: BackupOptions, clock: Clock, work: (lock: Lock) => Promise<T>): Promise<T> {
-  const pauseMsAfter = (error: unknown, count: number) => {
-    const waitedMs = (count - 1) * LOCK_RETRY_MS;
-    if (!hasCode(error, "PRECONDITION_FAILED") || waitedMs > STALE_MS) throw error;
-    if (count === 1) options.onNote?.(`waiting, because ${error.message}`);
-    return LOCK_RETRY_MS;
-  };
-  return retry(() => Lock.hold(options.target, "backup", clock, work), { clock, pauseMsAfter, signal: options.signal });
-}
-
 function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInfo): Promise<BackupResult> {
   const { cask, target, onNote } = options;
   return ClusterLists.use(cask, async (lists) => {
     const catalog = await readCatalogToExtend(options);
+    const erasures = await listErasureMarks(target);
     const ownCluster = await findOwnCluster({ cask, volumes }, catalog);
     const own = ownCluster ?? "";
     const ownSnapshots = catalog.filter(({ cluster, error }) => cluster === own && !error);
@@ -137,6 +125,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       position: (await positionOf(metadata))?.position,
       blobLists: lastOfEachWriter(blobLists),
       listedMs,
+      erasures: erasures.length > 0 ? erasures : undefined,
       ...(seesSecondWriter ? { secondWriter: true as const } : { rolledBackFrom }),
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
     };

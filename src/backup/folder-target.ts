@@ -18,6 +18,7 @@ const UNFINISHED = "unfinished";
 const PRIVATE = 0o700;
 
 const ID_BYTES = 16;
+const UNFINISHED_NAME = /^[0-9a-f]{32}$/;
 
 /** Reads and writes are large because each is handed to another thread. Up to 32 reads hold a buffer at a time. */
 const READ_BYTES = MIB / 2;
@@ -169,6 +170,14 @@ export class FolderTarget implements Target {
     // A killed backup may not have synced the content that the next one finds.
     if (exists && path.startsWith(CONTENTS)) this.unsynced.add(dirname(file)).add(join(this.name, CONTENTS));
     return exists;
+  }
+
+  /** Another process may be writing its lock just now. That attempt then fails, as it would have at the held lock. */
+  async deleteUnfinished(): Promise<void> {
+    const folder = join(this.name, UNFINISHED);
+    for (const name of await this.attempt(() => readdir(folder), [])) {
+      if (UNFINISHED_NAME.test(name)) await this.attempt(() => rm(join(folder, name), { force: true }));
+    }
   }
 
   /** Never makes the parent of the target: it may be missing because a disk is not mounted. */

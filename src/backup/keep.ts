@@ -100,7 +100,7 @@ async function divideFiles(
   return { kept: select(true), old: select(false) };
 }
 
-async function* unreferencedContents(
+export async function* unreferencedContents(
   target: Target,
   referenced: KeyTable,
   signal: AbortSignal | undefined,

@@ -1,5 +1,6 @@
 import { hostname } from "node:os";
 import type { Clock } from "../core/async/clock.ts";
+import { retry } from "../core/async/retry.ts";
 import { CaskError, hasCode } from "../core/errors.ts";
 import { SystemRandom } from "../core/random.ts";
 import { SUFFIX } from "./encryption/target-key.ts";
@@ -10,15 +11,22 @@ const LOCKS = "locks/";
 const LOCK_PATH = /^locks\/[\w-]+\.json$/;
 const ID_BYTES = 8;
 const RENEW_MS = 60_000;
+const RETRY_MS = 2_000;
 
 /** A lock that was not renewed for this time belongs to a process that has ended. */
 export const STALE_MS = 15 * RENEW_MS;
 
 /**
- * A `backup` adds contents, a `removal` deletes those that no snapshot refers to, and a `setup` creates an encryption
- * key.
+ * A `backup` adds contents, a `removal` prunes or erases states and deletes the contents that none refers to, and a
+ * `setup` creates an encryption key.
  */
 export type Purpose = "backup" | "removal" | "setup";
+
+interface Waiting {
+  readonly clock: Clock;
+  readonly signal?: AbortSignal | undefined;
+  readonly onNote?: ((text: string) => void) | undefined;
+}
 
 interface Holder {
   readonly purpose: Purpose;
@@ -72,6 +80,23 @@ export class Lock {
       await target.delete(lock.path).catch(() => undefined); // it becomes stale
       group.delete(lock.path);
     }
+  }
+
+  /** Like `hold`, but waits for the other process, for as long as a killed one's lock counts. */
+  static holdWhenFree<T>(
+    target: Target,
+    purpose: Purpose,
+    waiting: Waiting,
+    work: (lock: Lock) => Promise<T>,
+  ): Promise<T> {
+    const { clock, signal, onNote } = waiting;
+    const pauseMsAfter = (error: unknown, count: number) => {
+      const waitedMs = (count - 1) * RETRY_MS;
+      if (!hasCode(error, "PRECONDITION_FAILED") || waitedMs > STALE_MS) throw error;
+      if (count === 1) onNote?.(`waiting, because ${error.message}`);
+      return RETRY_MS;
+    };
+    return retry(() => Lock.hold(target, purpose, clock, work), { clock, pauseMsAfter, signal });
   }
 
   /** Throws if others may have taken this lock for a stale one. */

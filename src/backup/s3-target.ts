@@ -13,6 +13,7 @@ import { downloadStream, type S3Command, uploadStream } from "../storage/s3/tran
 import { S3Traffic } from "../storage/s3/usage.ts";
 import { CONTENTS } from "./contents.ts";
 import { TargetFull } from "./full-target.ts";
+import { S3Versions } from "./s3-versions.ts";
 import { resumed } from "./streams/resumed.ts";
 import { untilAborted } from "./streams/until-aborted.ts";
 import type { Target, TargetOptions } from "./target.ts";
@@ -52,6 +53,7 @@ export interface S3TargetOptions extends TargetOptions {
 /** Backups in a bucket. The SDK finds the credentials, as `aws` does. */
 export class S3Target implements Target {
   readonly name: string;
+  readonly formerVersions: S3Versions;
   private readonly connection: S3Connection;
   private readonly objects: S3Objects;
   private readonly prefix: string;
@@ -76,6 +78,12 @@ export class S3Target implements Target {
       random: new SystemRandom(),
     });
     this.objects = new S3Objects(this.connection);
+    this.formerVersions = new S3Versions({
+      connection: this.connection,
+      prefix: this.prefix,
+      chunksOf: (body) => downloadStream(body, clock, TIMING.attemptMs),
+      failed: (error) => this.failed(error),
+    });
   }
 
   async put(path: string, chunks: AsyncIterable<Uint8Array>, sizeBytes = 0): Promise<void> {

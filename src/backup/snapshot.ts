@@ -73,6 +73,8 @@ export interface Header {
   readonly blobLists?: Readonly<Record<string, string>> | undefined;
   /** When the objects were listed. The snapshot's name has the earlier time at which the blobs were. */
   readonly listedMs?: number | undefined;
+  /** The marks of `cask backup erase` that the target had when the snapshot was made. See `erasure-marks.ts`. */
+  readonly erasures?: readonly string[] | undefined;
   /** The number of versions that are left out because their data could not be read, unless that loss was accepted. */
   readonly unreadable?: number | undefined;
 }

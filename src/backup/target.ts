@@ -29,6 +29,25 @@ export interface Target {
   delete(path: string): Promise<void>;
   /** An archived content counts as missing. */
   exists(path: string): Promise<boolean>;
+  /** Only a bucket can keep files that were deleted or replaced. */
+  readonly formerVersions?: FormerVersions | undefined;
+  /** Deletes what killed processes have written of their last files. The caller must hold the lock for a removal. */
+  deleteUnfinished?(): Promise<void>;
+}
+
+export interface FormerVersion {
+  readonly path: string;
+  /** The file's name in the bucket, if encryption gives it another one. */
+  readonly storedPath?: string;
+  readonly id: string;
+}
+
+/** The noncurrent versions of a target's files. `list` and `get` reject with FORBIDDEN if the key may not read them. */
+export interface FormerVersions {
+  list(folder: string): AsyncGenerator<FormerVersion>;
+  get(version: FormerVersion): Promise<AsyncIterable<Uint8Array> | null>;
+  /** Resolves with null, or with the reason for which the target keeps the version, such as an object lock. */
+  delete(version: FormerVersion): Promise<string | null>;
 }
 
 export interface TargetOptions {

@@ -57,7 +57,7 @@ export function runBackup(cask: Cask, terminal: Terminal, to: string, options: B
 }
 
 /** After Ctrl-C or SIGTERM, the process ends by that signal when `work` has ended. A second one ends it at once. */
-async function untilInterrupted(work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+export async function untilInterrupted(work: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const interrupted = new AbortController();
   setMaxListeners(0, interrupted.signal); // one for each transfer
   let end: (() => void) | undefined;
@@ -262,7 +262,7 @@ export function atMsIn({ at }: Pick<RestoreCommandOptions, "at">): number | unde
   return at === "now" ? Number.POSITIVE_INFINITY : timeIn(at, new SystemClock().wallMs()).getTime();
 }
 
-function notesTo(terminal: Terminal) {
+export function notesTo(terminal: Terminal) {
   const onNote = (text: string) => terminal.note(text);
   return { onNote, onProblem: (problem: string) => onNote(`PROBLEM: ${problem}`) };
 }

@@ -318,6 +318,14 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
       (await backupCommands()).runCheck(terminal(), target, { ...options, ...sharedWith("check") }),
     );
   backup
+    .command("erase <target> <place>")
+    .description("remove a blob hash, <bucket>/<key> or <bucket>/<prefix>/ from all saved states, after a confirmation")
+    .option(...ENDPOINT_OPTION)
+    .option("-y, --yes", "do not ask")
+    .action(async (target, place, options) =>
+      (await import("./backup-erase.ts")).runErase(terminal(), target, { ...options, ...sharedWith("erase"), place }),
+    );
+  backup
     .command("password <target>")
     .description("change the password of an encrypted backup, without sending its data again (CASK_BACKUP_PASSWORD)")
     .option(...ENDPOINT_OPTION)

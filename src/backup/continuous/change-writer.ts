@@ -23,6 +23,7 @@ import { isForeign, SecondWriterFound } from "../changes/second-writer.ts";
 import { ClusterLists, positionOf, requestMetadata } from "../cluster-lists.ts";
 import { ContentHashes } from "../content-hashes.ts";
 import { Contents } from "../contents.ts";
+import { listErasureMarks, precedesErasure } from "../erasure-marks.ts";
 import { hasData, sizeOf } from "../lines.ts";
 import { Lock } from "../lock.ts";
 import { Saver, type SaverOptions } from "../saver.ts";
@@ -189,6 +190,10 @@ export class ChangeWriter {
   ): Promise<SavedChanges> {
     const { target, clock, rate, shared } = context;
     const { head } = this;
+    // A whole erasure may have run since the round's inventory. Only now does the lock keep one out.
+    if (precedesErasure(this.snapshot, await listErasureMarks(target))) {
+      throw new CaskError("CURSOR_EXPIRED", "something was erased from the backup, so it needs a new snapshot");
+    }
     const recent = await this.listRecent(context);
     const isInTarget = (file: ChangeFile) => recent.some(({ name }) => name === file.name);
     const isIntact = head?.chain.every(isInTarget);

@@ -14,6 +14,7 @@ import { writeFormatMarker } from "../changes/change-file.ts";
 import { isOvertaken, mustGiveWay, SecondWriterFound } from "../changes/second-writer.ts";
 import { fetchClusterInfo } from "../cluster-info.ts";
 import { KeyFileLost } from "../encryption/unlock.ts";
+import { erasureMarksIn, precedesErasure } from "../erasure-marks.ts";
 import { isTargetFull, withAdviceIfFull } from "../full-target.ts";
 import { assertIntended } from "../new-target.ts";
 import { SharedTarget } from "../shared-target.ts";
@@ -58,7 +59,7 @@ interface Inventory {
   readonly catalog: readonly CatalogEntry[];
   /** Those of this cluster, the oldest first. */
   readonly own: readonly CatalogEntry[];
-  /** Continues the newest of them, unless that has no position. */
+  /** Continues the newest of them, unless that has no position or precedes an erasure. */
   readonly writer: ChangeWriter | undefined;
 }
 
@@ -221,7 +222,9 @@ export class Rounds {
     if (this.inventory?.writer && isDeepStrictEqual(listed.paths, this.inventory.paths))
       return { ...this.inventory, ...listed };
 
-    const former = this.inventory;
+    const marks = erasureMarksIn(listed.paths);
+    const hasNewErasure = !isDeepStrictEqual(marks, erasureMarksIn(this.inventory?.paths ?? []));
+    const former = hasNewErasure ? undefined : this.inventory;
     this.inventory = undefined;
     const catalog = await readCatalog(target, undefined, former?.catalog);
     if (catalog.length === 0) await assertIntended(target, this.options.setting.target);
@@ -232,7 +235,7 @@ export class Rounds {
     const own = snapshotsOf(cluster, catalog);
     const newest = own.at(-1);
     const isSameSnapshot = newest?.name === former?.own.at(-1)?.name;
-    const writer = isSameSnapshot ? former?.writer : newest?.position && new ChangeWriter(newest, newest.position);
+    const writer = isSameSnapshot ? former?.writer : writerFor(newest, marks);
     const inventory = { ...listed, catalog, own, writer };
     if (!catalog.some(({ error }) => error?.code === "STORAGE_FAILED")) this.inventory = inventory;
     return inventory;
@@ -403,6 +406,11 @@ export class Rounds {
     const endpointOption = endpoint ? ` --endpoint ${quoted(endpoint)}` : "";
     return `cask ${name} ${quotedPath(target)}${endpointOption}`;
   }
+}
+
+function writerFor(snapshot: CatalogEntry | undefined, erasureMarks: readonly string[]): ChangeWriter | undefined {
+  if (!snapshot?.position || precedesErasure(snapshot, erasureMarks)) return undefined;
+  return new ChangeWriter(snapshot, snapshot.position);
 }
 
 async function listSnapshotFolder(target: Target): Promise<Pick<Inventory, "paths" | "hasFormatMarker">> {

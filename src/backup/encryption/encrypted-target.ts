@@ -3,7 +3,7 @@ import { encryptedSize } from "../../replica/cipher.ts";
 import { CONTENTS } from "../contents.ts";
 import { DamagedFile } from "../line-file.ts";
 import { SNAPSHOTS } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { FormerVersion, FormerVersions, Target } from "../target.ts";
 import { KEY_PATH, readKeyFile } from "./key-file.ts";
 import { TargetKey } from "./target-key.ts";
 import { findKey, findOrCreateKey, KeyFileLost, type Unlocked, type UnlockOptions } from "./unlock.ts";
@@ -73,6 +73,33 @@ export class EncryptedTarget implements Target {
   async exists(path: string): Promise<boolean> {
     const key = await this.keyForReading();
     return key !== undefined && this.stored.exists(key.storedPathOf(path));
+  }
+
+  async deleteUnfinished(): Promise<void> {
+    await this.stored.deleteUnfinished?.();
+  }
+
+  get formerVersions(): FormerVersions | undefined {
+    const stored = this.stored.formerVersions;
+    if (!stored) return undefined;
+    const keyForReading = () => this.keyForReading();
+    const asStored = ({ path, storedPath = path, id }: FormerVersion) => ({ path: storedPath, id });
+    return {
+      async *list(folder) {
+        const key = await keyForReading();
+        for await (const { path: storedPath, id } of stored.list(folder)) {
+          const path = key?.pathOf(storedPath);
+          if (path) yield { path, storedPath, id };
+        }
+      },
+      async get(version) {
+        const key = await keyForReading();
+        if (!key) return null;
+        const chunks = await stored.get(asStored(version));
+        return chunks && decrypted(key, version.path, chunks);
+      },
+      delete: (version) => stored.delete(asStored(version)),
+    };
   }
 
   /** Returns undefined while the target is empty. */

@@ -1,7 +1,7 @@
 import { CaskError } from "../../core/errors.ts";
 import { EXTENSION } from "../line-file.ts";
 import { SNAPSHOTS } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { FormerVersions, Target } from "../target.ts";
 import { KEY_FOLDER, KEY_PATH } from "./key-file.ts";
 import { SUFFIX } from "./target-key.ts";
 import { ENCRYPTION_MARKER } from "./unlock.ts";
@@ -9,11 +9,13 @@ import { ENCRYPTION_MARKER } from "./unlock.ts";
 /** A target that was opened without a password. If it is encrypted, all methods reject with BAD_CONFIG. */
 export class PlaintextTarget implements Target {
   readonly name: string;
+  readonly formerVersions: FormerVersions | undefined;
   private readonly stored: Target;
   private isChecked = false;
 
   constructor(stored: Target) {
     this.name = stored.name;
+    this.formerVersions = stored.formerVersions;
     this.stored = stored;
   }
 
@@ -44,6 +46,11 @@ export class PlaintextTarget implements Target {
   async exists(path: string): Promise<boolean> {
     await this.checkOnce();
     return this.stored.exists(path);
+  }
+
+  async deleteUnfinished(): Promise<void> {
+    await this.checkOnce();
+    await this.stored.deleteUnfinished?.();
   }
 
   private async checkOnce(): Promise<void> {

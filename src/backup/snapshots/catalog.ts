@@ -19,8 +19,8 @@ export interface CatalogEntry extends Partial<Header> {
 
 /**
  * Returns all snapshots in the order in which they were made, whatever the clocks said. Leaves out
- * files of other programs, and calls `onForeign` for each. Snapshots never change, so the `known` ones are not read
- * again.
+ * files of other programs, and calls `onForeign` for each. Only an erasure changes a snapshot, so the `known` ones are
+ * not read again.
  */
 export async function readCatalog(
   target: Target,
