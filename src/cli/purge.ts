@@ -95,7 +95,9 @@ async function waitForErasure(cask: Cask, terminal: Terminal): Promise<string | 
     if (!purge) return null;
     const unfinished = [...(purge.finished_here ? [] : [node.base_url]), ...purge.other_nodes];
     const down = members.filter(({ state }) => state !== "alive").map(({ base_url }) => base_url);
-    const needsOperator = purge.needs_restart || purge.needs_bytes !== undefined;
+    // The data of a recent multipart upload stays on all nodes until the missing one knows of its deletion.
+    const needsMissingNode = purge.versions > 0 && down.length > 0;
+    const needsOperator = needsMissingNode || purge.needs_restart || purge.needs_bytes !== undefined;
     const waitedMs = clock.nowMs() - begunMs;
     if (unfinished.every((url) => down.includes(url)) || needsOperator || waitedMs >= WAIT_MAX_MS) {
       const nodes = unfinished.map((url) => (down.includes(url) ? `${url} (down)` : url));

@@ -37,6 +37,7 @@ export class Site {
   /** What the commands have printed. */
   readonly notes: string[] = [];
   cask!: Cask;
+  url!: string;
   s3Url!: string;
   private node: StartedNode | undefined;
   private readonly target: Target;
@@ -54,6 +55,7 @@ export class Site {
       { CASK_ACCESS_KEYS: "boss:secret-of-boss:admin", CASK_S3_API_PORT: "0" },
       { clock: this.nodeClock },
     );
+    this.url = this.node.url;
     this.s3Url = this.node.s3Url;
     this.cask = new Cask({ nodes: this.node.url, token: "secret-of-boss" });
     return this;
