@@ -40,18 +40,22 @@ export class PlaceSweep {
     this.options = options;
   }
 
-  /** `nowMs` is a time that most clocks have reached. It must have been read after `purgeMark`. */
-  async step(purgeMark: number, nowMs: number, signal: AbortSignal): Promise<void> {
+  /**
+   * `nowMs` is a time that most clocks have reached, and must have been read after `purgeMark`. Resolves with false if
+   * that is still before the time of a purge, whose last deletions are then not due yet.
+   */
+  async step(purgeMark: number, nowMs: number, signal: AbortSignal): Promise<boolean> {
     const { metastore } = this.options;
     const { table, records } = metastore;
     if (!table.hasPurgedPlaces()) {
       this.leftCount = 0;
-      return;
+      return true;
     }
     const isDue = Math.abs(nowMs - this.lastPass.begunMs) >= PAUSE_PER_ROW_MS * this.lastPass.readCount;
-    if (!isDue && this.leftCount === 0 && purgeMark === this.lastPass.purgeMark) return;
+    if (!isDue && this.leftCount === 0 && purgeMark === this.lastPass.purgeMark) return true;
 
     const pass = { nowMs, signal, readCount: 0, leftCount: 0 };
+    let hasReachedAll = true;
     for await (const key of metastore.pacer(signal).each(records.allKeys(PURGED_PLACES))) {
       const record = records.get(PURGED_PLACES, key);
       if (record.state !== "present") continue;
@@ -59,10 +63,12 @@ export class PlaceSweep {
       await this.sweep(place, pass);
       const purgedMs = record.timesMs[0] ?? 0;
       if (this.isSpent(place, purgedMs, nowMs)) await metastore.write("forgetPurgedPlace", place, purgedMs);
+      else if (purgedMs > nowMs) hasReachedAll = false;
     }
     for (const place of INTERNAL_PLACES) await this.sweep(place, pass);
     this.leftCount = pass.leftCount;
-    this.lastPass = { begunMs: nowMs, readCount: pass.readCount, purgeMark };
+    if (hasReachedAll) this.lastPass = { begunMs: nowMs, readCount: pass.readCount, purgeMark };
+    return hasReachedAll;
   }
 
   private async sweep(place: ObjectPlace, pass: Pass): Promise<void> {

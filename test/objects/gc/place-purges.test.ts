@@ -55,6 +55,22 @@ test("the purge of a prefix removes more than a page of versions, but none that 
   expect(isStored("deleted later")).toBe(true);
 });
 
+test("a purge does not count as carried out before most clocks have reached its time", async () => {
+  const { a, clock, put, remove, purge, collect, isStored } = await setUp();
+  await put("env", "a secret");
+  const beforeDeletionMs = clock.wallMs();
+  await remove("env");
+  await purge("env");
+  const certainMs = jest.spyOn(a.metastore.clock, "certainMs").mockReturnValue(beforeDeletionMs);
+  expect(await collect()).toHaveProperty("afterMs");
+  expect(a.collector.collectedPurgeMark).toBe(0);
+
+  certainMs.mockRestore();
+  await collect();
+  expect(isStored("a secret")).toBe(false);
+  expect(a.collector.collectedPurgeMark).toBe(a.metastore.table.purgeMark());
+});
+
 test("a rollback deletes no object whose earlier version was purged, but still undoes others", async () => {
   const { a, clock, put, purge, collect, finish } = await setUp();
   await put("env", "a secret");
