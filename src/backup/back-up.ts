@@ -10,7 +10,7 @@ import { type ClusterInfo, fetchClusterInfo } from "./cluster-info.ts";
 import { ClusterLists, positionOf } from "./cluster-lists.ts";
 import { ContentHashes } from "./content-hashes.ts";
 import { Contents } from "./contents.ts";
-import { listErasureMarks } from "./erasure-marks.ts";
+import { erasuresSoFar } from "./erasure-marks.ts";
 import { Lock } from "./lock.ts";
 import { keepMissingBlobs } from "./missing-blobs.ts";
 import { Saver, type SaverOptions } from "./saver.ts";
@@ -75,16 +75,13 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
   const { cask, target, onNote } = options;
   return ClusterLists.use(cask, async (lists) => {
     const catalog = await readCatalogToExtend(options);
-    const erasures = await listErasureMarks(target);
     const ownCluster = await findOwnCluster({ cask, volumes }, catalog);
     const own = ownCluster ?? "";
     const ownSnapshots = catalog.filter(({ cluster, error }) => cluster === own && !error);
+    const ownNames = ownSnapshots.map(({ name }) => name);
     const cached = lists.caching(target);
     const blobLists = (await listBlobLists(target)).filter(({ folder }) => folder === folderOf({ cluster: own }));
-    const hashes = await ContentHashes.load(
-      cached,
-      ownSnapshots.map(({ name }) => name),
-    );
+    const hashes = await ContentHashes.load(cached, ownNames);
     const rate = options.rate ?? new RateLimit(options.bytesPerSecond, clock);
     const saver = new Saver(options, new Contents(target, rate), { hashes });
     await saver.contents.load();
@@ -125,7 +122,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       position: (await positionOf(metadata))?.position,
       blobLists: lastOfEachWriter(blobLists),
       listedMs,
-      erasures: erasures.length > 0 ? erasures : undefined,
+      erasures: await erasuresSoFar(target),
       ...(seesSecondWriter ? { secondWriter: true as const } : { rolledBackFrom }),
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,
     };

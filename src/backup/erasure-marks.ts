@@ -3,8 +3,9 @@
  *
  * Its process remembers which versions the target has, and names their contents in new change files without looking for
  * them. After an erasure, such a file could name a deleted content. And an object that was erased while the cluster
- * still has it would be missing from all later states, because it has not changed. So an erasure leaves a mark before it
- * changes anything, each snapshot records the marks that preceded it, and no changes are added to one that lacks a mark.
+ * still has it would be missing from all later states, because it has not changed. So an erasure leaves a mark before
+ * it changes anything, each snapshot records the marks that preceded it, and no changes are added to a snapshot that
+ * lacks a mark.
  */
 
 import { SystemRandom } from "../core/random.ts";
@@ -25,6 +26,12 @@ export async function listErasureMarks(target: Target): Promise<string[]> {
   const paths: string[] = [];
   for await (const path of target.list(SNAPSHOTS)) paths.push(path);
   return erasureMarksIn(paths);
+}
+
+/** Returns `Header.erasures` for a new snapshot. The caller must hold a lock. */
+export async function erasuresSoFar(target: Target): Promise<Header["erasures"]> {
+  const marks = await listErasureMarks(target);
+  return marks.length > 0 ? marks : undefined;
 }
 
 /** Whether a snapshot was made before one of these erasures. */

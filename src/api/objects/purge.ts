@@ -6,7 +6,7 @@ import type { PurgeAnswer } from "../../protocol/purge.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 
-/** `DELETE /files/?deleted`, and `?deleted&place=…`. No misspelled or empty place may pass for a purge of everything. */
+/** `DELETE /files/?deleted`, and `?deleted&place=…`. A misspelled or empty place must not purge everything. */
 export async function answerPurge(exchange: ObjectExchange, query: URLSearchParams): Promise<void> {
   const { context, req, res } = exchange;
   authorize(context, req, {});

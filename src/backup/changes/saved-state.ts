@@ -28,7 +28,7 @@ export function readState(target: Target, state: SavedState): AsyncGenerator<Sav
   return isPlainSnapshot ? lines : withBlobsAndBans(lines, state.blobs ?? new KeyTable());
 }
 
-/** Adds the blobs of the lists, and leaves out banned ones. In `lines`, all bans precede the blobs, the oldest first. */
+/** Adds the listed blobs, and leaves out banned ones. In `lines`, all bans precede the blobs, the oldest first. */
 async function* withBlobsAndBans(lines: AsyncIterable<Saved>, listed: KeyTable): AsyncGenerator<Saved> {
   const bans = new KeyTable();
   for await (const line of lines) {

@@ -22,7 +22,7 @@ export class PlacePurges {
     this.options = options;
   }
 
-  /** Purges what is deleted by now under a key or a prefix. Resolves with what was there, and how many nodes know it. */
+  /** Purges what is deleted by now in a place. Resolves with what was there, and how many nodes know it. */
   async purgeObjects(place: ObjectPlace) {
     const { metastore, replicator } = this.options;
     // A prefix such as "./" is no valid key itself, but has valid keys below it.

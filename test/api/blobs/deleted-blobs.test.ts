@@ -34,6 +34,7 @@ it.each([10, 300_000, 3_000_000])("deletes a blob of %i bytes for ever, until th
     key,
     deleted: true,
     nodes: 1,
+    was: "stored",
   });
   for (const method of ["GET", "HEAD"]) expect((await fetch(blobUrl(key), { method })).status).toBe(410);
   expect((await store("x".repeat(size))).status).toBe(410);

@@ -147,6 +147,8 @@ function runBackgroundWork(): void {
   table.endedParts(uploadId);
   for (const coversLegacyObjects of [true, false]) table.expired("docs", { untilMs: 0, coversLegacyObjects }, 9);
   table.correctPast("all");
+  table.countInPlace({ bucket: "docs", name: "" });
+  table.beginRemovalByIds([uploadId], {});
   table.beginRemoval(0, 99, nowMs);
   table.endRemoval(table.beginRemoval(nowMs, 99).map(({ id }) => id));
   table.purge(nowMs, table.versionVector(), 9);

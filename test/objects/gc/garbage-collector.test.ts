@@ -347,7 +347,8 @@ describe("a step of the removal", () => {
       ended: jest.fn((): string[] => []),
       expired: jest.fn(() => ["old"]),
       purgedMs: () => 5,
-      lastPurgeMs: () => 5,
+      purgeMark: () => 5,
+      hasPurgedPlaces: () => false,
     };
     const clock = { certainMs: () => NOW_MS, wallMs: () => NOW_MS, isOwnWrong: false };
     const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
