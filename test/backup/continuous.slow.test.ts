@@ -56,7 +56,7 @@ function interrupt(process: BackupProcess, wanted: string, event: () => Promise<
 const failTarget = () => Promise.reject(new CaskError("STORAGE_FAILED", "the target has failed"));
 
 describe("a round", () => {
-  test("costs one request while idle, and otherwise eight and two for each new content", async () => {
+  test("costs one request while idle, and otherwise nine and two for each new content", async () => {
     const { clients, runner, round } = await setUp();
     runner.requests.length = 0;
     await round();
@@ -65,7 +65,7 @@ describe("a round", () => {
     expect(runner.requests.splice(0)).toEqual([expect.stringMatching(/^list changes/)]);
     for (let i = 0; i < 10; i++) await clients.put("docs", `new/${i}`);
     await round();
-    expect(runner.requests).toHaveLength(8 + 2 * 10);
+    expect(runner.requests).toHaveLength(9 + 2 * 10);
   });
 
   test("asks the target only about new versions, also after a new snapshot", async () => {
