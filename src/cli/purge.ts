@@ -53,7 +53,8 @@ function describeOutcome(place: Place, { versions, banned }: PurgeAnswer, isFini
   if ("blob" in place || !versions) {
     return [banned ? erased(name) : `${name} is neither stored nor banned. If it has never been, check the hash`];
   }
-  const hint = isPrefix(place) ? "" : "; a prefix ends with a slash";
+  const mayMeanPrefix = !isPrefix(place) && versions.current + versions.noncurrent === 0;
+  const hint = mayMeanPrefix ? "; a prefix ends with a slash" : "";
   const outcome =
     versions.deleted > 0 || versions.incomplete
       ? erased(`${countOf(versions, "deleted", "deleted or overwritten version")} of ${name}`)
