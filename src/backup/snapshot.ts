@@ -75,6 +75,8 @@ export interface Header {
   readonly blobLists?: Readonly<Record<string, string>> | undefined;
   /** When the objects were listed. The snapshot's name has the earlier time at which the blobs were. */
   readonly listedMs?: number | undefined;
+  /** The marks of `cask backup erase` that the target had when the snapshot was made. See `erasure-marks.ts`. */
+  readonly erasures?: readonly string[] | undefined;
   /** The number of versions that are left out because their data could not be read, unless that loss was accepted. */
   readonly unreadable?: number | undefined;
 }
@@ -123,7 +125,7 @@ export async function readBeginning(target: Target, name: string): Promise<Parti
     header = first;
   };
   for await (const saved of readSnapshot(target, name, onHeader)) {
-    if (isVersion(saved) || saved.kind === "blob") return { ...header, isEmpty: false };
+    if (isVersion(saved) || saved.kind === "blob" || saved.kind === "ban") return { ...header, isEmpty: false };
   }
   return { ...header, isEmpty: true };
 }

@@ -57,7 +57,7 @@ export function runBackup(cask: Cask, terminal: Terminal, to: string, options: B
 }
 
 /** After Ctrl-C or SIGTERM, the process ends by that signal when `work` has ended. A second one ends it at once. */
-async function untilInterrupted(work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+export async function untilInterrupted(work: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const interrupted = new AbortController();
   setMaxListeners(0, interrupted.signal); // one for each transfer
   let end: (() => void) | undefined;
@@ -191,7 +191,7 @@ export async function runRestore(
   const result = await terminal.progress("restore", null, (onProgress) =>
     restore({ ...chosen, onProgress: growingWithFiles(onProgress), ...notesTo(terminal) }),
   );
-  const { restored, unchanged, newer, expired, deleted, problems } = result;
+  const { restored, unchanged, newer, expired, deleted, banned, problems } = result;
   if (place !== undefined && restored + unchanged + newer + expired + problems === 0)
     throw notInState(result, place, options.exact);
   const isLastState = options.snapshot === undefined && options.at === undefined;
@@ -203,6 +203,7 @@ export async function runRestore(
   ];
   if (newer > 0) lines.push(`kept ${newer} that are newer in the cluster; --replace replaces them`);
   if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new objects`);
+  if (banned) lines.push(`${options.dryRun ? "would ban" : "banned"} ${formatCount(banned, "deleted blob")} again`);
   if (deleted)
     lines.push(
       `left out ${formatCount(deleted, "blob")} that an operator has deleted; to restore one, lift its ban first`,
@@ -261,7 +262,7 @@ export function atMsIn({ at }: Pick<RestoreCommandOptions, "at">): number | unde
   return at === "now" ? Number.POSITIVE_INFINITY : timeIn(at, new SystemClock().wallMs()).getTime();
 }
 
-function notesTo(terminal: Terminal) {
+export function notesTo(terminal: Terminal) {
   const onNote = (text: string) => terminal.note(text);
   return { onNote, onProblem: (problem: string) => onNote(`PROBLEM: ${problem}`) };
 }

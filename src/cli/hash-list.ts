@@ -1,10 +1,8 @@
 import { TextDecoder } from "node:util";
 import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
 import { CaskError } from "../core/errors.ts";
-import { keyOfHex } from "../core/key.ts";
+import { exportedKeyIn } from "../core/key.ts";
 import { KeyTable } from "../storage/key-table.ts";
-
-const HASH = /^(?:sha1:)?([0-9a-f]{40})$/i;
 
 /** A file without line ends is refused before it fills the memory. */
 const LINE_MAX_CHARS = 1_000;
@@ -23,9 +21,9 @@ export async function readHashList(chunks: AsyncIterable<Uint8Array>, name: stri
       lineNumber++;
       const text = line.trim();
       if (text === "") continue;
-      const hex = HASH.exec(text)?.[1];
-      if (hex === undefined) throw noHash(`line ${lineNumber} of ${name}`, text);
-      hashes.insert(keyOfHex(hex.toLowerCase()));
+      const hash = exportedKeyIn(text);
+      if (!hash) throw noHash(`line ${lineNumber} of ${name}`, text);
+      hashes.insert(hash);
     }
   }
   return hashes;

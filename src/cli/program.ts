@@ -16,6 +16,7 @@ import { groupCommands } from "./help.ts";
 import { listVersions, resolvePointInTime, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
 import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
+import { purgePlace } from "./purge.ts";
 import { retire } from "./retire.ts";
 import { share } from "./share.ts";
 import { start } from "./start.ts";
@@ -235,9 +236,12 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
       if (!(await retire(admin(), terminal(), machine, options))) process.exitCode = 1;
     });
   cask
-    .command("purge")
-    .description("free the space of deleted objects on all nodes now; they can't be restored (admin)")
-    .action(() => purge(admin(), terminal()));
+    .command("purge [place]")
+    .description("erase all deleted objects from every drive, or only a hash, <bucket>/<key> or <prefix>/ (admin)")
+    .option("-y, --yes", "do not ask before erasing a place")
+    .action((place, options) =>
+      place === undefined ? purge(admin(), terminal()) : purgePlace(admin(), terminal(), place, options),
+    );
   cask
     .command("remove <uuid>")
     .description("remove a node that will never return; a prefix of its UUID is enough (admin)")
@@ -264,7 +268,7 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
     .requiredOption("--keep <file>", "the hashes in use, one on each line; - is the standard input")
     .option("--older-than <time>", "keep the blobs that were uploaded within this time", "1h")
     .option("--dry-run", "print the unused blobs, and delete nothing")
-    .option("--yes", "do not ask")
+    .option("-y, --yes", "do not ask")
     .action(async (options) => (await import("./gc.ts")).collectGarbage(admin(), terminal(), options));
 }
 
@@ -324,6 +328,14 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .option("--delete-damaged", "delete damaged contents, so that the next backup sends them again")
     .action(async (target, options) =>
       (await backupCommands()).runCheck(terminal(), target, { ...options, ...sharedWith("check") }),
+    );
+  backup
+    .command("erase <target> <place>")
+    .description("remove a blob hash, <bucket>/<key> or <bucket>/<prefix>/ from all saved states, after a confirmation")
+    .option(...ENDPOINT_OPTION)
+    .option("-y, --yes", "do not ask")
+    .action(async (target, place, options) =>
+      (await import("./backup-erase.ts")).runErase(terminal(), target, { ...options, ...sharedWith("erase"), place }),
     );
   backup
     .command("password <target>")

@@ -18,6 +18,13 @@ export function isKey(text: string): text is Key {
   return KEY_PATTERN.test(text);
 }
 
+/** Reads a hash as databases export it: with or without `sha1:`, in either case, and with white space around it. */
+export function exportedKeyIn(text: string): Key | null {
+  const plain = text.trim().toLowerCase();
+  const key = plain.startsWith("sha1:") ? plain : `sha1:${plain}`;
+  return isKey(key) ? key : null;
+}
+
 /** 8 digits, then the other 32 of a key, or 30 if they are split over folder names. */
 const ANY_KEY = /\b((?:[0-9a-f]\/?){8})(?:[0-9a-f]\/?){30,32}/g;
 

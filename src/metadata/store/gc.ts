@@ -36,6 +36,7 @@ import { hasTombstonesBefore, removeTombstonesBefore } from "./tombstones.ts";
 import { expanded, joinVector, vectorsFor } from "./version-vectors.ts";
 import { noteRemoval } from "./versions/erasure.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
+import type { EndedEntry } from "./versions/purged-places.ts";
 
 /** A row is purged this long after its data is due, so that every node has removed the data by then. */
 export const PURGE_AFTER_MS = 86_400_000;
@@ -232,6 +233,15 @@ export function beginLeftoverRemoval(db: SqliteFile, untilMs: number, limit: num
   return beginRemovalOf(db, rows);
 }
 
+/** Like `beginRemoval`, for ended rows that an operator has purged. It leaves out those that may still be needed. */
+export function beginRemovalByIds(db: SqliteFile, ids: readonly string[], settled: Vector): EndedRow[] {
+  const limits = [db.nowMs - COMPLETION_RETRY_MAX_MS, JSON.stringify(expanded(db, settled))];
+  const select = `SELECT * FROM versions WHERE id = ? AND state = ${GONE} AND removed = 0
+    AND NOT ${IS_NEEDED_PART} AND NOT ${mayReturn("versions")}`;
+  const rows = ids.flatMap((id) => db.all<VersionRow>(select, id, ...limits, ...limits));
+  return beginRemovalOf(db, rows);
+}
+
 function leftoverRows(db: SqliteFile, untilMs: number, limit: number, settled: Vector): VersionRow[] {
   const settledJson = JSON.stringify(expanded(db, settled));
   const selectRefused = `SELECT * FROM versions INDEXED BY aborted WHERE ${WAS_ABORTED} AND changed_ms <= ?
@@ -290,17 +300,17 @@ function formerContents(db: SqliteFile, id: string): EndedRow[] {
 }
 
 export function endRemoval(db: SqliteFile, ids: readonly string[]): void {
-  let firstEndMs = Number.POSITIVE_INFINITY;
+  const removed: EndedEntry[] = [];
   for (const id of ids) {
     const row = rowOf(db, id);
     // A peer's rewrite may have given the row other blobs since `beginRemoval`.
     if (!row || (isRewritten(row.details) && withIntactParts(row).details.parts.some(({ key }) => !isDeleted(db, key))))
       continue;
     db.run("UPDATE versions SET removed = 1 WHERE id = ?", id);
-    if (!isMarkerRow(row)) firstEndMs = Math.min(firstEndMs, row.changed_ms);
+    if (!isMarkerRow(row)) removed.push({ id, bucket: row.bucket, name: row.name, changed_ms: row.changed_ms });
     if (uploadOf(row) !== null && row.size > 0 && isIntact(row)) dropHashes(db, row);
   }
-  noteRemoval(db, firstEndMs);
+  noteRemoval(db, removed);
 }
 
 /** The row of a part would reveal hashes of the plaintext after its object was encrypted. */
@@ -335,14 +345,21 @@ export function forgetOldDeletions(db: SqliteFile, nowMs: number, limit: number)
 
 /** Yields those of `deletedByKey` that have changed after a position, and null after each batch of changes. */
 export function* bansSince(db: SqliteFile, position: Vector): Generator<Key | null> {
+  for (const rows of changedBanRows(db, position)) {
+    yield* bansAmong(db, rows);
+    yield null;
+  }
+}
+
+/** Yields the records of bans that were written or lifted after a position, for one batch of changes at a time. */
+export function* changedBanRows(db: SqliteFile, position: Vector): Generator<{ readonly name: string }[]> {
   const changedBans = `SELECT name FROM versions INDEXED BY changes
     WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ?
       AND bucket = '${SYSTEM_BUCKET}' AND name GLOB '${DELETED_BLOBS.prefix}*'`;
   const { since, seen } = vectorsFor(db, position);
   for (const [series, newest] of Object.entries(seen)) {
     for (let last = since[series] ?? 0; last < newest; last += BATCH_COUNT) {
-      yield* bansAmong(db, db.all<{ name: string }>(changedBans, series, last, last + BATCH_COUNT));
-      yield null;
+      yield db.all<{ name: string }>(changedBans, series, last, last + BATCH_COUNT);
     }
   }
 }

@@ -84,11 +84,11 @@ it("removes leftovers early", async () => {
 it("does not finish a purge while a banned replica can't be removed", async () => {
   const { metastores, collector } = await openPair(jest.fn().mockRejectedValueOnce(new Error("EIO")));
   await metastores.a.records.atomically((batch) => batch.put(DELETED_BLOBS, `sha1:${"a".repeat(40)}`, {}));
-  jest.spyOn(metastores.a.table, "lastPurgeMs").mockReturnValue(1);
+  jest.spyOn(metastores.a.table, "purgeMark").mockReturnValue(1);
   await collector.step(signal);
-  expect(collector.collectedPurgeMs).toBe(0);
+  expect(collector.collectedPurgeMark).toBe(0);
   await collector.step(signal);
-  expect(collector.collectedPurgeMs).toBe(1);
+  expect(collector.collectedPurgeMark).toBe(1);
 });
 
 it("ends an abandoned upload when all members respond", async () => {
@@ -347,7 +347,8 @@ describe("a step of the removal", () => {
       ended: jest.fn((): string[] => []),
       expired: jest.fn(() => ["old"]),
       purgedMs: () => 5,
-      lastPurgeMs: () => 5,
+      purgeMark: () => 5,
+      hasPurgedPlaces: () => false,
     };
     const clock = { certainMs: () => NOW_MS, wallMs: () => NOW_MS, isOwnWrong: false };
     const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
