@@ -60,7 +60,7 @@ export interface Header {
   readonly files: number;
   readonly bytes: number;
   readonly blobs: number;
-  /** How many saved blobs clean-ups have deleted since the cluster's first snapshot. Their absence is no loss. */
+  /** How many blobs of the cluster's snapshots clean-ups have deleted so far. Their absence is no loss. */
   readonly collectedBlobs?: number | undefined;
   /**
    * The number of noncurrent versions and delete markers. It is omitted unless the snapshot has these, version ids or

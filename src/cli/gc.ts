@@ -2,7 +2,7 @@ import { createReadStream, fstatSync, statSync } from "node:fs";
 import type { BlobEntry, Cask } from "../client/cask-on-node.ts";
 import type { CleanUp, KeptBlob } from "../client/clean-up.ts";
 import { type Clock, SystemClock } from "../core/async/clock.ts";
-import { CaskError } from "../core/errors.ts";
+import { asCaskError, CaskError, hasCode } from "../core/errors.ts";
 import { formatBytes, formatCount, formatNumber } from "../core/format.ts";
 import { hexOf, type Key } from "../core/key.ts";
 import { MIB } from "../core/limits.ts";
@@ -39,16 +39,24 @@ export async function collectGarbage(cask: Cask, terminal: Terminal, options: Gc
   if (!(olderThanMs >= 0)) {
     throw new CaskError("BAD_REQUEST", "--older-than: expected a time with its unit, such as 30m, 1h or 2d");
   }
+  if (options.keep === "-" && !options.yes && !options.dryRun) {
+    throw new CaskError("BAD_REQUEST", "with the list on the standard input, cask can't ask: add --yes or --dry-run");
+  }
   const { hashes, writtenMs } = await readList(options.keep);
   if (hashes.count === 0) {
     throw new CaskError("BAD_REQUEST", "nothing was deleted, because the list is empty. Check the query that makes it");
   }
-  // The age limit counts from the start of the command, because a query that feeds it may take long.
-  const limitMs = olderThanMs + clock.nowMs() - begunMs;
-  const cleanUp = await begin(cask, { limitMs, listAgeMs: writtenMs === undefined ? 0 : clock.wallMs() - writtenMs });
+  // A blob that was uploaded shortly before the export, or after it, is not in the list. So the age limit counts back
+  // from when the file was written, or from the start of the command, because a query that feeds it may take long.
+  const listAgeMs = Math.max(clock.nowMs() - begunMs, clock.wallMs() - (writtenMs ?? Number.POSITIVE_INFINITY));
+  const cleanUp = await cask
+    .beginCleanUp({ olderThanMs: Math.ceil(olderThanMs + listAgeMs) })
+    .catch((error: unknown) => {
+      throw hasCode(error, "DONT_KNOW") ? new CaskError(error.code, `${error.message}, with a new list`, error) : error;
+    });
   const pass = { cask, terminal, cleanUp, hashes, clock };
 
-  const found = await passOverBlobs(pass, options.dryRun ? "show" : "count");
+  const found = await passOverBlobs(pass, "count");
   const missingCount = hashes.count - found.listed.count;
   if (missingCount > found.listed.count) {
     throw new CaskError(
@@ -57,6 +65,7 @@ export async function collectGarbage(cask: Cask, terminal: Terminal, options: Gc
         `${formatCount(hashes.count, "blob")} in the list. Check that the list and the address belong together`,
     );
   }
+  if (options.dryRun && found.unused.count > 0) await passOverBlobs(pass, "show");
   terminal.note(describe(found, missingCount));
   if (options.dryRun || found.unused.count === 0) {
     if (terminal.isJson) await terminal.result({ ...found, missing: missingCount }, []);
@@ -74,21 +83,13 @@ export async function collectGarbage(cask: Cask, terminal: Terminal, options: Gc
 /** `writtenMs` is undefined for a pipe. */
 async function readList(path: string): Promise<{ hashes: KeyTable; writtenMs: number | undefined }> {
   const isInput = path === "-";
-  const stats = isInput ? fstatSync(process.stdin.fd) : statSync(path);
-  const hashes = await (isInput
-    ? readHashList(process.stdin, "the standard input")
-    : readHashList(createReadStream(path), path));
-  return { hashes, writtenMs: stats.isFile() ? stats.mtimeMs : undefined };
-}
-
-/** A list can't name what was uploaded after it was written, so that stays too, however old the list is. */
-async function begin(cask: Cask, { limitMs, listAgeMs }: { limitMs: number; listAgeMs: number }): Promise<CleanUp> {
+  const name = isInput ? "the standard input" : path;
   try {
-    return await cask.beginCleanUp({ olderThanMs: Math.ceil(Math.max(limitMs, listAgeMs)) });
+    const stats = isInput ? fstatSync(process.stdin.fd) : statSync(path);
+    const hashes = await readHashList(isInput ? process.stdin : createReadStream(path), name);
+    return { hashes, writtenMs: stats.isFile() ? stats.mtimeMs : undefined };
   } catch (error) {
-    if (listAgeMs <= limitMs || !(error instanceof CaskError)) throw error;
-    const advice = "The list is older than --older-than, so export it again first";
-    throw new CaskError(error.code, `${error.message}. ${advice}`, error);
+    throw asCaskError(error, "BAD_REQUEST", `can't read ${name}`);
   }
 }
 

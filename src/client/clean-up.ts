@@ -1,4 +1,4 @@
-import { CaskError } from "../core/errors.ts";
+import { CaskError, hasCode } from "../core/errors.ts";
 import type { NodeRequests } from "./node-requests.ts";
 
 const BATCH_MAX_COUNT = 1_000;
@@ -59,7 +59,10 @@ export class CleanUp {
 
 async function post<T>(requests: NodeRequests, path: string, fields: object, signal?: AbortSignal): Promise<T> {
   const body = () => new Blob([JSON.stringify(fields)], { type: "application/json" });
-  const response = await requests.send(path, { method: "POST", body, signal });
-  if (!response) throw new CaskError("NOT_BUILT", `${requests.node} can't clean up blobs: upgrade all nodes`);
-  return (await response.json()) as T;
+  try {
+    return await requests.json<T>(path, { method: "POST", body, signal });
+  } catch (error) {
+    if (!hasCode(error, "NO_ROUTE")) throw error;
+    throw new CaskError("NOT_BUILT", `${requests.node} can't clean up blobs: upgrade all nodes`);
+  }
 }

@@ -11,6 +11,6 @@ export function buildCleanUp(services: Omit<ParticipantOptions, "runNumbers"> & 
   const runNumbers = new RunNumbers(services);
   const participant = new Participant({ ...services, runNumbers });
   const coordinator = new CleanUpCoordinator({ ...services, runNumbers, participant });
-  const collected = new CollectedBlobs({ ...services, runNumbers, participant, coordinator });
+  const collected = new CollectedBlobs({ ...services, runNumbers, participant });
   return { participant, coordinator, collected };
 }

@@ -24,7 +24,7 @@ export async function buildReplicas(
   }: {
     isAlone: boolean;
     metrics: Metrics;
-    metastore: Pick<MetadataStore, "deletionOf" | "tombstoneOf" | "backlog" | "room">;
+    metastore: Pick<MetadataStore, "deletionOf" | "tombstoneOf" | "write" | "backlog" | "room">;
   },
 ) {
   const backend = new Inventory({ ...wiring.inventory, inner, known: segments?.known, pause: machine.pause });
@@ -77,6 +77,10 @@ export async function buildReplicas(
     },
     deletionOf: (key) => metastore.deletionOf(key),
     tombstoneOf: (key) => metastore.tombstoneOf(key),
+    onStoredAgain: (key) =>
+      void metastore.write("removeTombstones", [key]).catch((error: unknown) => {
+        log.warn({ key, err: error }, `could not note that a collected blob was stored again: ${messageOf(error)}`);
+      }),
     clock,
     log,
   });

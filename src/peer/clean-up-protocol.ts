@@ -29,7 +29,6 @@ const REQUEST = v.variant("step", [
   v.object({ step: v.literal("begin"), olderThanMs: v.pipe(v.number(), v.finite()), members: v.string() }),
   v.object({ step: v.literal("check"), ...BATCH }),
   v.object({ step: v.literal("delete"), ...BATCH }),
-  v.object({ step: v.literal("forget"), keys: KEYS }),
 ]);
 export type CleanUpRequest = v.InferOutput<typeof REQUEST>;
 

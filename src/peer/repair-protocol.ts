@@ -24,11 +24,12 @@ export function parseHasOptions(json: Json): HasOptions {
 export function parseStatuses(json: Json, expected: number): ReplicaStatus[] {
   return listIn(json, "holdings", expected).map((value) => {
     const { inTransit, deleted, tombstone } = fieldsOf(value);
+    const { run, memberCount } = fieldsOf(tombstone);
     return {
       ...parseStatus(value),
       ...(inTransit === true && { inTransit }),
       ...((deleted === "collected" || deleted === "banned") && { deleted }),
-      ...(isAmount(tombstone) && { tombstone }),
+      ...(isAmount(run) && isAmount(memberCount) && { tombstone: { run, memberCount } }),
     };
   });
 }

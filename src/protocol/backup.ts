@@ -126,6 +126,6 @@ export type LostLine =
 export interface MissingBlobsAnswer {
   /** The hashes that an operator has deleted, or whose loss is accepted. A backup keeps all others. */
   readonly given_up: readonly Key[];
-  /** How many of them a clean-up has deleted. */
-  readonly collected?: number;
+  /** Those of them that a clean-up has deleted. */
+  readonly collected?: readonly Key[];
 }

@@ -23,6 +23,7 @@ import type {
   PutReceipt,
   ReplicaDescription,
   ReplicaStatus,
+  Tombstone,
 } from "../peer/peer.ts";
 import {
   type Backend,
@@ -50,6 +51,8 @@ import type { WriteState } from "./write-state.ts";
 /** How many keys of one `has` or `describe` request are looked up concurrently. */
 const HAS_CONCURRENCY = 16;
 
+const REMOVAL_ATTEMPTS_COUNT = 5;
+
 const FRESH_MS = 1_000;
 
 export interface LocalPeerOptions {
@@ -61,8 +64,9 @@ export interface LocalPeerOptions {
   readonly onQuarantined: (key: Key) => void;
   /** Returns why no replica of the blob may be stored, or null if one may. */
   readonly deletionOf: (key: Key) => Deletion | null;
-  /** Returns the number of the clean-up that has collected the blob, or null. */
-  readonly tombstoneOf: (key: Key) => number | null;
+  readonly tombstoneOf: (key: Key) => Tombstone | null;
+  /** Called when a blob with a tombstone is stored again. The commit does not wait for it. */
+  readonly onStoredAgain: (key: Key) => void;
   readonly fingerprints?: Fingerprints;
   readonly clock: Clock;
   readonly log: Logger;
@@ -241,10 +245,13 @@ export class LocalPeer implements Peer {
       this.marks.takeBack(key);
       // A clean-up deletes no data of objects, and a flood of small ones would make every blob look used.
       const bytes = stage.inMemory?.();
-      if (!(bytes && endsWithFooter(bytes))) this.uses.note(key);
+      const mayBeStandalone = !(bytes && endsWithFooter(bytes));
+      if (mayBeStandalone) this.uses.note(key);
       this.activeCommits++;
       try {
-        return await stage.commit(key);
+        const outcome = await stage.commit(key);
+        if (mayBeStandalone && this.knownTombstone(key)) this.options.onStoredAgain(key);
+        return outcome;
       } finally {
         this.activeCommits--;
       }
@@ -300,7 +307,7 @@ export class LocalPeer implements Peer {
   }
 
   /** Like `knownDeletion`, for the tombstone of a clean-up. */
-  knownTombstone(key: Key): number | null {
+  knownTombstone(key: Key): Tombstone | null {
     try {
       return this.options.tombstoneOf(key);
     } catch (error) {
@@ -323,11 +330,15 @@ export class LocalPeer implements Peer {
     });
   }
 
+  /** Compaction may move a replica between the lookup and the deletion, which then leaves it alone. */
   private async removeLocked(key: Key): Promise<void> {
-    const stat = await this.stat(key);
-    if (!stat) return;
-    this.unresolved.set(key, stat.generation);
-    await this.resolve(key);
+    for (let attempt = 0; attempt < REMOVAL_ATTEMPTS_COUNT; attempt++) {
+      const stat = await this.stat(key);
+      if (!stat) return;
+      this.unresolved.set(key, stat.generation);
+      if (await this.resolve(key)) return;
+    }
+    throw new CaskError("STORAGE_FAILED", `the replica of ${key} keeps changing while it is deleted`);
   }
 
   /** Retries all deletes with an unknown outcome. Rejects if one is still unknown. */

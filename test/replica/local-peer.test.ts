@@ -459,3 +459,17 @@ describe("an answer for repair", () => {
     expect(await forRepair(store)).toMatchObject({ state: "unknown", lacking: true, wasStored: true });
   });
 });
+
+test("a removal deletes a replica that compaction moves at that moment, or else fails", async () => {
+  const { backend, store } = setUp();
+  const bytes = Buffer.from("moved by compaction");
+  const key = keyOfBytes(bytes);
+  await store.put(key, sourceOf(bytes));
+  const deletion = jest.spyOn(backend, "delete").mockResolvedValue(false);
+  await expect(store.remove(key)).rejects.toThrow("keeps changing");
+
+  deletion.mockRestore();
+  jest.spyOn(backend, "delete").mockResolvedValueOnce(false);
+  await store.remove(key);
+  expect(await backend.stat(key)).toBeNull();
+});

@@ -63,6 +63,6 @@ async function listBlobs(context: OperatorContext, req: Request, res: Response):
 export async function answerMissingBlobs({ lostBlobs }: OperatorContext, given: Json, res: Response): Promise<void> {
   assertKnown("field", Object.keys(given), ["keys", "accept_loss", "secret"]);
   const acceptsLoss = given["accept_loss"] === true;
-  const { givenUp, collectedCount } = await lostBlobs.report(parseHasRequest(given), acceptsLoss, closeSignal(res));
-  sendJson(res, 200, { given_up: givenUp, collected: collectedCount } satisfies MissingBlobsAnswer);
+  const { givenUp, collected } = await lostBlobs.report(parseHasRequest(given), acceptsLoss, closeSignal(res));
+  sendJson(res, 200, { given_up: givenUp, collected } satisfies MissingBlobsAnswer);
 }

@@ -7,7 +7,7 @@ import { CaskError, fieldsOf, hasCode, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { Logger } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
-import type { Deletion } from "../../peer/peer.ts";
+import type { Deletion, Tombstone } from "../../peer/peer.ts";
 import {
   type Bookmark,
   type ChangesEnd,
@@ -496,8 +496,7 @@ export class MetadataStore {
     return this.known.hasDeletedBlobs ? this.table.deletionOf(blobHash) : null;
   }
 
-  /** Returns the number of the clean-up that has collected a standalone blob, or null. */
-  tombstoneOf(blobHash: Key): number | null {
+  tombstoneOf(blobHash: Key): Tombstone | null {
     this.known.hasTombstones ??= this.table.hasTombstones();
     return this.known.hasTombstones ? this.table.tombstoneOf(blobHash) : null;
   }

@@ -4,6 +4,7 @@
  */
 
 import { hexOf, type Key } from "../../core/key.ts";
+import type { Tombstone } from "../../peer/peer.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** The first clean-up creates the table, so that an upgrade needs no room for it. */
@@ -11,6 +12,7 @@ const SCHEMA = `
   CREATE TABLE IF NOT EXISTS tombstones (
     hash BLOB PRIMARY KEY,
     run INTEGER NOT NULL,
+    members INTEGER NOT NULL,
     since_ms INTEGER NOT NULL
   ) STRICT, WITHOUT ROWID;
   CREATE INDEX IF NOT EXISTS tombstones_since ON tombstones (since_ms);
@@ -23,16 +25,19 @@ export function hasTombstones(db: SqliteFile): boolean {
   return hasTable && db.getColumns("SELECT 1 FROM tombstones LIMIT 1") !== undefined;
 }
 
-/** Returns the number of the clean-up that has collected the blob. Call it only if `hasTombstones`. */
-export function tombstoneOf(db: SqliteFile, blobHash: Key): number | null {
-  return db.getColumns<[number]>("SELECT run FROM tombstones WHERE hash = unhex(?)", hexOf(blobHash))?.[0] ?? null;
+/** Call it only if `hasTombstones`. */
+export function tombstoneOf(db: SqliteFile, blobHash: Key): Tombstone | null {
+  const select = "SELECT run, members FROM tombstones WHERE hash = unhex(?)";
+  const row = db.getColumns<[run: number, members: number]>(select, hexOf(blobHash));
+  return row ? { run: row[0], memberCount: row[1] } : null;
 }
 
-export function addTombstones(db: SqliteFile, blobHashes: readonly Key[], run: number): void {
+/** The tombstone of a later clean-up stays. */
+export function addTombstones(db: SqliteFile, blobHashes: readonly Key[], { run, memberCount }: Tombstone): void {
   db.exec(SCHEMA);
-  const insert = `INSERT INTO tombstones VALUES (unhex(?), ?, ?)
-    ON CONFLICT DO UPDATE SET run = max(run, excluded.run), since_ms = excluded.since_ms`;
-  for (const blobHash of blobHashes) db.run(insert, hexOf(blobHash), run, db.nowMs);
+  const insert = `INSERT INTO tombstones VALUES (unhex(?), ?, ?, ?) ON CONFLICT DO UPDATE
+    SET run = excluded.run, members = excluded.members, since_ms = excluded.since_ms WHERE excluded.run >= run`;
+  for (const blobHash of blobHashes) db.run(insert, hexOf(blobHash), run, memberCount, db.nowMs);
 }
 
 export function removeTombstones(db: SqliteFile, blobHashes: readonly Key[]): void {

@@ -22,7 +22,7 @@ export interface LostBlob {
 
 export interface LostBlobsOptions extends Uses<"metastore" | "replicator" | "view" | "clock" | "log"> {
   readonly records: LossRecords;
-  readonly collected: Pick<CollectedBlobs, "among" | "noteWitnessed">;
+  readonly collected: Pick<CollectedBlobs, "among">;
   readonly backend: Pick<Backend, "quarantinedKeys" | "quarantinedTails">;
   /** Changes when this node finds one of its replicas damaged or missing. */
   readonly ownLosses: () => number;
@@ -78,7 +78,7 @@ export class LostBlobs {
    * them, a clean-up has collected them, or the operator accepts their loss. Only a certain loss can be accepted.
    */
   async report(keys: readonly Key[], acceptsLoss: boolean, signal: AbortSignal) {
-    if (!(await this.fetchDeletions())) return { givenUp: [], collectedCount: 0 };
+    if (!(await this.fetchDeletions())) return { givenUp: [], collected: [] };
     const collected = await this.options.collected.among(keys, signal);
     const lacking = await this.lacking(
       keys.filter((key) => !collected.has(key)),
@@ -87,7 +87,7 @@ export class LostBlobs {
     const lost = new Set(lacking.flatMap(({ key, state }) => (state === "lost" ? key : [])));
     if (lost.size > 0) await (acceptsLoss ? this.acceptLoss(lost) : this.noteLoss(lost));
     const givenUp = keys.filter((key) => collected.has(key) || this.isGivenUp(key) || (acceptsLoss && lost.has(key)));
-    return { givenUp, collectedCount: collected.size };
+    return { givenUp, collected: [...collected] };
   }
 
   /**
@@ -95,7 +95,6 @@ export class LostBlobs {
    * given up has come back then, in whichever way, and its next loss must be reported again. Never rejects.
    */
   noteWitnessed(keys: readonly Key[]): Promise<void> {
-    this.options.collected.noteWitnessed(keys);
     return this.tryToRecord(keys, (some) => this.options.records.forgetAccepted(some));
   }
 

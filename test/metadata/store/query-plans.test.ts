@@ -155,7 +155,7 @@ function runBackgroundWork(): void {
   table.beginRemoval(0, 99, nowMs);
   table.endRemoval(table.beginRemoval(nowMs, 99).map(({ id }) => id));
   table.purge(nowMs, table.versionVector(), 9);
-  table.addTombstones([keyOfBytes(Buffer.from("collected"))], 1);
+  table.addTombstones([keyOfBytes(Buffer.from("collected"))], { run: 1, memberCount: 1 });
   table.hasOldDeletions(nowMs);
   table.forgetOldDeletions(nowMs, 9);
 }

@@ -75,18 +75,27 @@ describe("on one node", () => {
     await expect(gc(undefined, [...used, ...foreign])).rejects.toThrow("has only 2 of the 5 blobs in the list");
     await eventually(() => expect(gc("--older-than 0s")).rejects.toThrow("agree with --yes"));
     await expect(gc("--older-than 30 --yes")).rejects.toThrow("expected a time with its unit");
-    await expect(gc("--yes")).rejects.toThrow(/was started .* ago, .* Try again in (1 hour|59 minutes)$/);
+    await expect(gc("--yes")).rejects.toThrow(
+      /was started .* ago, .* Try again in (1 hour|59 minutes), with a new list$/,
+    );
+    await expect(nodes.run(`gc --keep ${list}.missing`)).rejects.toThrow(`can't read ${list}.missing`);
+    await expect(nodes.run("gc --keep -")).rejects.toThrow("add --yes or --dry-run");
     expect(nodes.storedKeys()).toHaveLength(6);
   });
 
-  test("a blob that is newer than the list stays, however old the list is", async () => {
+  test("the age limit counts back from when the list was written", async () => {
     await collectUnused();
+    await sleep(1_000);
+    const [before] = await store("shortly before the export");
     const writtenAt = new Date();
-    const [later] = await store("later");
-    await sleep(AGEING_MS);
+    const [later] = await store("after the export");
+    await sleep(1_000 + AGEING_MS);
     utimesSync(list, writtenAt, writtenAt);
-    expect(await nodes.run(`gc --keep ${list} --older-than 0s --yes`)).toContain("too new to delete: 1 blob");
-    expect(nodes.storedKeys()).toContain(later);
+    const olderThan = `${Date.now() - writtenAt.getTime() - AGEING_MS}ms`;
+    const said = await nodes.run(`gc --keep ${list} --older-than ${olderThan} --yes`).catch(String);
+    // On a busy machine, the limit may reach back before the start of the node.
+    expect(said).toMatch(/too new to delete: 2 blobs|was started/);
+    expect(nodes.storedKeys()).toEqual(expect.arrayContaining([before, later]));
   });
 
   test("the data of an object stays, even if damage makes it look like a blob", async () => {
@@ -149,6 +158,16 @@ describe("on three nodes", () => {
     expect(await statusesOf(collected)).toEqual([200, 200, 200]);
   });
 
+  test("the loss of a blob that was stored again is reported, although a node that was down has its tombstone", async () => {
+    const target = await folders.make();
+    await collectUnused();
+    await nodes.stop([2]);
+    const [again = ""] = await store("unused 1");
+    await nodes.run(`backup ${target}`);
+    await nodes.loseWithoutTrace(again);
+    await eventually(async () => expect(await nodes.run(`backup ${target}`)).toContain("can't read 1 blob"));
+  });
+
   test("a clean-up names a node that is down", async () => {
     await nodes.stop([2]);
     await eventually(() => expect(gc()).rejects.toThrow(`needs all nodes, but ${nodes.urls[2]} is down`));
@@ -168,6 +187,7 @@ describe("on three nodes", () => {
     const again = await store("unused 1");
 
     await nodes.start();
+    await nodes.run(`backup ${await folders.make()}`); // its listing sees the old replicas
     await eventually(async () => expect(nodes.storedKeys()).toEqual([...used, ...again].sort()));
     expect(nodes.holdersOf(again[0] as string)).toEqual([0, 1, 2]);
     expect(await statusesOf(unused[1] as string)).toEqual([404, 404, 404]);

@@ -111,7 +111,7 @@ const PEER_PROBES = [
   peer(`DELETE /local/sha1:${hash("sha1", "a blob that was never stored")}/`),
   peer(`POST ${PATH.has}`, { body: { keys: [BLOB_HASH] } }),
   peer(`POST ${PATH.uploads}`, { body: {} }),
-  peer(`POST ${PATH.cleanUp}`, { body: { step: "forget", keys: [BLOB_HASH] } }),
+  peer(`POST ${PATH.cleanUp}`, { body: { step: "begin", olderThanMs: 0, members: "" } }),
   peer(`POST ${PATH.describe}`, { body: { keys: [BLOB_HASH] } }),
   peer(`POST ${PATH.keys}`, { body: { range: [FIRST_KEY, null] } }),
   peer(`POST ${PATH.digests}`, { body: { ranges: [[FIRST_KEY, FIRST_KEY.replace(":00", ":01")]] } }),

@@ -21,7 +21,7 @@ export const IDLE = {
     reservedBytes: () => 0,
     metadata: { isFull: false, isStuck: false },
   },
-  localPeer: { deletionOf: () => null, tombstoneOf: () => null },
+  localPeer: { deletionOf: () => null, tombstoneOf: () => null, onStoredAgain: () => undefined },
   sqliteFile: { onDamaged: () => undefined },
   segments: { hasRoomFor: async () => true },
   put: {

@@ -97,18 +97,6 @@ export class CleanUpCoordinator {
     return result;
   }
 
-  /** Removes the tombstones of these blobs. This node comes last, so that its own remind it of a failed attempt. */
-  async forget(keys: readonly Key[], signal: AbortSignal): Promise<void> {
-    const { nodes, ownNode } = this.options.view();
-    const request: CleanUpRequest = { step: "forget", keys: [...keys] };
-    await this.askAll(
-      nodes.filter((node) => node !== ownNode),
-      () => request,
-      signal,
-    );
-    await this.options.participant.answer(request, signal);
-  }
-
   private async askVerdicts(step: "check" | "delete", run: Run, keys: readonly Key[], signal: AbortSignal) {
     const { nodes, membersDigest } = this.options.view();
     const requestFor = ({ uuid }: ViewNode): CleanUpRequest => {
@@ -152,11 +140,14 @@ export class CleanUpCoordinator {
       if (uuid === view().self) return await participant.answer(request, signal);
       return (await peer.cleanUp?.(request, signal)) ?? TOO_OLD;
     } catch (error) {
-      if (error instanceof PeerRefusal && error.peerCode === "NOT_FOUND") return TOO_OLD;
-      return { refusal: { reason: `has failed: ${messageOf(error)}. Try again when "cask status" shows no problem` } };
+      if (error instanceof PeerRefusal && UNKNOWN_ROUTE_CODES.includes(error.peerCode)) return TOO_OLD;
+      return { refusal: { reason: `has failed: ${messageOf(error)}. Check "cask status", and try again` } };
     }
   }
 }
+
+/** How a node of 0.10 answers a route that it lacks, without and with access keys. */
+const UNKNOWN_ROUTE_CODES = ["NO_ROUTE", "UNAUTHORIZED"];
 
 const TOO_OLD: CleanUpAnswer = { refusal: { reason: "keeps no record of its uploads. Upgrade it, and try again" } };
 

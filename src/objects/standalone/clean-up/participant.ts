@@ -3,6 +3,7 @@ import { Semaphore } from "../../../core/async/semaphore.ts";
 import { formatSeconds } from "../../../core/format.ts";
 import type { Key } from "../../../core/key.ts";
 import type { CleanUpAnswer, CleanUpRequest, Verdict } from "../../../peer/clean-up-protocol.ts";
+import type { Tombstone } from "../../../peer/peer.ts";
 import { describeVerified } from "../../../replica/describe.ts";
 import type { LocalPeer } from "../../../replica/local-peer.ts";
 import type { Backend } from "../../../storage/backend.ts";
@@ -46,15 +47,12 @@ export class Participant {
 
   async answer(request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer> {
     if (request.step === "begin") return this.begin(request);
-    if (request.step === "forget") {
-      await this.options.metastore.write("removeTombstones", request.keys);
-      return {};
-    }
     return this.batches.run(async () => {
       const refusal = this.refusalOfBatch(request);
       if (refusal) return { refusal };
       if (request.step === "check") return { verdicts: await this.check(request, signal) };
-      const gone = await this.deleteUnused(request.keys, { run: request.run, cutoffMs: request.cutoff.timeMs });
+      const tombstone = { run: request.run, memberCount: this.options.view().nodes.length };
+      const gone = await this.deleteUnused(request.keys, tombstone, request.cutoff.timeMs);
       return { verdicts: request.keys.map((key) => (gone.has(key) ? "absent" : "recent")) };
     }, signal);
   }
@@ -71,7 +69,7 @@ export class Participant {
   private refusalOfBatch({ cutoff, members, run }: Batch): CleanUpAnswer["refusal"] {
     if (cutoff.process !== this.processId) return { reason: "has restarted during the clean-up. Begin it again" };
     const refusal = this.refusalOf(cutoff.timeMs, members);
-    if (refusal) return { reason: `${refusal.reason}. Begin the clean-up again` };
+    if (refusal) return { reason: "has seen the members change during the clean-up. Begin it again" };
     const knownRun = this.options.runNumbers.known() ?? 0;
     return knownRun < run ? { reason: "is behind with its metadata. Try again after `cask wait`" } : undefined;
   }
@@ -79,7 +77,8 @@ export class Participant {
   /** The uses that a process has noted are lost with it, and a member that was removed can't be asked for its own. */
   private refusalOf(cutoffMs: number, members: string): CleanUpAnswer["refusal"] {
     const { localPeer, lastRemovalMs, view, clock } = this.options;
-    if (!view().joined || view().membersDigest !== members) return { reason: "knows other members" };
+    if (!view().joined || view().membersDigest !== members)
+      return { reason: "knows other members. Try again when they agree" };
     const startMs = localPeer.uses.sinceMs;
     const gapEndMs = Math.max(startMs, lastRemovalMs());
     if (gapEndMs <= cutoffMs) return undefined;
@@ -117,11 +116,11 @@ export class Participant {
    * come first, so that a crash never makes a collected blob look lost. Meanwhile the blobs count as in transit, so
    * that repair does not send them to the members that are faster.
    */
-  async deleteUnused(keys: readonly Key[], { run, cutoffMs }: { run: number; cutoffMs: number }): Promise<Set<Key>> {
+  async deleteUnused(keys: readonly Key[], tombstone: Tombstone, cutoffMs: number): Promise<Set<Key>> {
     const { metastore, localPeer, inventory, backend, cache } = this.options;
     const endTransits = keys.map((key) => localPeer.inTransit.begin(key, "repair"));
     try {
-      await metastore.write("addTombstones", keys, run);
+      await metastore.write("addTombstones", keys, tombstone);
       const gone = new Set<Key>();
       await forEachOf(keys, DELETIONS_CONCURRENCY, async (key) => {
         // Only a node that may have a replica asks its storage, which takes a request on S3.
@@ -132,6 +131,8 @@ export class Participant {
         cache.delete(key);
       });
       const isCollected = (key: Key) => gone.has(key);
+      const kept = keys.filter((key) => !isCollected(key));
+      if (kept.length > 0) await metastore.write("removeTombstones", kept);
       if (backend.quarantinedKeys().some(isCollected)) await backend.deleteQuarantined?.(isCollected);
       return gone;
     } finally {

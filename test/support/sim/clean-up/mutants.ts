@@ -44,7 +44,7 @@ export const CLEAN_UP_MUTANTS = [
     name: "old-disk-spreads-collected-blobs",
     what: "repair copies the blobs of a disk that has missed a clean-up",
     hunter: "clean-up",
-    edits: [{ file: `${FOLDER}/collected-blobs.ts`, from: "run > runNumbers.atStart", to: "false" }],
+    edits: [{ file: `${FOLDER}/collected-blobs.ts`, from: "tombstone.run > runNumbers.atStart", to: "false" }],
   },
   {
     name: "cache-keeps-collected-blobs",

@@ -1,4 +1,4 @@
-const HIDE_DELETIONS = { file: "src/replica/local-peer.ts", from: ", ...(deleted && { deleted })", to: "" };
+const HIDE_DELETIONS = { file: "src/replica/local-peer.ts", from: "...(deleted && { deleted }),", to: "" };
 const REFUSE_REVIVED = {
   file: "src/metadata/store/revived-blobs.ts",
   from: "if (!row || !isIntact(row)) return;",
