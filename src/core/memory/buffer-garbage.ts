@@ -1,4 +1,4 @@
-import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import type { Clock } from "../async/clock.ts";
 import { KIB } from "../limits.ts";
@@ -9,7 +9,7 @@ const IDLE_CHECK_MS = 200;
 const IDLE_MAX_BYTES = 16 * KIB;
 
 export interface Heap {
-  /** The size of all buffers, whether they are in use or garbage. */
+  /** The size of all buffers and long strings, whether they are in use or garbage. */
   bufferBytes(): number;
   collect(type: "minor" | "major"): void;
 }
@@ -18,9 +18,15 @@ export function processHeap(): Heap {
   setFlagsFromString("--expose-gc");
   const gc = runInNewContext("gc") as (options?: { type: "minor" }) => void;
   return {
-    bufferBytes: () => getHeapStatistics().external_memory,
+    bufferBytes: () => getHeapStatistics().external_memory + largeObjectBytes(),
     collect: (type) => (type === "minor" ? gc({ type }) : gc()),
   };
+}
+
+/** The text of a document lies outside the young generation, so its garbage piles up as that of buffers does. */
+function largeObjectBytes(): number {
+  const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => name.endsWith("large_object_space"));
+  return spaces.reduce((sum, space) => sum + space.space_used_size, 0);
 }
 
 let collectNow: (() => void) | undefined;

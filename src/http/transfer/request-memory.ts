@@ -29,6 +29,8 @@ const FRACTIONS: Readonly<Record<Sender, number>> = { client: 1, stranger: 0.25,
 const USES = {
   /** The body of a small upload, or of a request from another node. */
   upload: { freeBytes: 4 * KIB },
+  /** The buffers of a large replica that another node sends. */
+  replica: { freeBytes: 64 * KIB },
   /** The bytes of a document, such as a list of objects to delete. */
   body: { freeBytes: 4 * KIB },
   /** A document once it is parsed, with the work on its items. */
@@ -47,6 +49,12 @@ type Use = keyof typeof USES;
 const ROW_BYTES = 2 * KIB;
 
 const PASS_BYTES = MIB;
+
+/** What a large replica holds on its way to the disk. */
+const REPLICA_BYTES = 512 * KIB;
+
+/** A link may be narrow and congested, so a sender loses its turn only after it has sent nothing for this long. */
+const REPLICA_STALL_MS = 5_000;
 
 /** The objects of a request and its response. */
 const REQUEST_BYTES = 8 * KIB;
@@ -76,12 +84,19 @@ function isEstimate(use: Use): boolean {
 /** With less free memory than this, the container could not absorb a wrong estimate of several claims. */
 const SHORT_BELOW_BYTES = 64 * MIB;
 
-let measured = { atMs: Number.NEGATIVE_INFINITY, isShort: false };
+/** With less free memory than this, the container could not absorb a burst of some hundred replicas. */
+const REPLICAS_TAKE_TURNS_BELOW_BYTES = 192 * MIB;
+
+let measured = { atMs: Number.NEGATIVE_INFINITY, roomBytes: 0 };
+
+function roomBytes(): number {
+  const atMs = clock.nowMs();
+  if (atMs >= measured.atMs + MEASURE_EVERY_MS) measured = { atMs, roomBytes: containerRoomBytes() };
+  return measured.roomBytes;
+}
 
 function isContainerShort(): boolean {
-  const atMs = clock.nowMs();
-  if (atMs >= measured.atMs + MEASURE_EVERY_MS) measured = { atMs, isShort: containerRoomBytes() < SHORT_BELOW_BYTES };
-  return measured.isShort;
+  return roomBytes() < SHORT_BELOW_BYTES;
 }
 
 /** The reading of a body, for which memory is claimed. */
@@ -90,6 +105,8 @@ export interface BodyReading {
   cancel(error: CaskError): void;
   /** When a chunk last arrived, if one has since the claim was granted. */
   lastSentMs?(): number | undefined;
+  /** If this is given, the request is canceled only while it holds. */
+  isStalled?(): boolean;
 }
 
 const ACCOUNT = Symbol("account");
@@ -120,7 +137,7 @@ class Account {
   async hold(use: Use, bytes: number, reading?: BodyReading): Promise<Release> {
     const { req, res } = this;
     if (res.closed) throw new CaskError("BAD_REQUEST", "the client closed the connection");
-    const isReading = () => reading !== undefined && !req.complete;
+    const isReading = () => reading !== undefined && !req.complete && (reading.isStalled?.() ?? true);
     const claim: Claim = {
       bytes,
       waitsForClient: () => (res.headersSent ? res.writableLength > 0 : isReading()),
@@ -238,6 +255,21 @@ export function holdPage(req: Request, rowCount: number): Promise<Release> | und
 /** Must be awaited before a pass over all objects or replicas begins. */
 export function holdPass(req: Request): Promise<Release> | undefined {
   return holdMemory(req, "pass", PASS_BYTES);
+}
+
+/**
+ * Must be awaited before a replica from another node is read. Its sender has admitted the upload already, and limits
+ * what it sends at once. But many senders add up, so they take turns while this node's container has little room.
+ */
+export function holdReplica(req: Request, sizeBytes = REPLICA_BYTES): Promise<Release> | undefined {
+  if (roomBytes() >= REPLICAS_TAKE_TURNS_BELOW_BYTES) return undefined;
+  let last = { bytesRead: -1, atMs: 0 };
+  const isStalled = () => {
+    const { bytesRead } = req.socket;
+    if (bytesRead !== last.bytesRead) last = { bytesRead, atMs: clock.nowMs() };
+    return clock.nowMs() >= last.atMs + REPLICA_STALL_MS;
+  };
+  return holdMemory(req, "replica", Math.min(sizeBytes, REPLICA_BYTES), { isStalled, cancel: () => req.destroy() });
 }
 
 /** For a request that goes on for a long time, under a limit of its own. */

@@ -1,18 +1,34 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { MIB } from "../../../src/core/limits.ts";
 import { memorySizes, SMALLEST_BYTES, setBudget } from "../../../src/core/memory/budget.ts";
+import { containerRoomBytes } from "../../../src/core/memory/container.ts";
+import { MEASURE_EVERY_MS } from "../../../src/core/memory/transfers.ts";
 import { readDocument } from "../../../src/http/transfer/read-body.ts";
-import { holdMemory, holdPage, noteWork, openAccount, type Sender } from "../../../src/http/transfer/request-memory.ts";
+import {
+  holdMemory,
+  holdPage,
+  holdReplica,
+  noteWork,
+  openAccount,
+  type Sender,
+} from "../../../src/http/transfer/request-memory.ts";
 import { sendDocument } from "../../../src/http/transfer/responses.ts";
 import { isPending } from "../../support/fakes/stub.ts";
+
+jest.mock("../../../src/core/memory/container.ts", () => ({
+  ...jest.requireActual("../../../src/core/memory/container.ts"),
+  containerRoomBytes: jest.fn(),
+}));
 
 let server: Server;
 
 beforeEach(async () => {
   setBudget(SMALLEST_BYTES);
+  jest.mocked(containerRoomBytes).mockReturnValue(Number.POSITIVE_INFINITY);
   server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
 });
@@ -92,4 +108,21 @@ test("a large response is refused while others are unread, but a small one and a
   expect(await isPending(granted)).toBe(true);
   listing.client.resume();
   await granted;
+});
+
+test("replicas from other nodes take turns only while the container has little room", async () => {
+  const withRoom = async (bytes: number) => {
+    jest.mocked(containerRoomBytes).mockReturnValue(bytes);
+    await sleep(2 * MEASURE_EVERY_MS); // the last measurement must expire
+  };
+  const sender = await request("node");
+  await withRoom(100 * MIB);
+  await holdMemory(sender.req, "replica", memorySizes().requestBytes);
+  const turn = holdReplica((await request("node")).req, 5 * MIB) as Promise<unknown>;
+  expect(await isPending(turn)).toBe(true);
+
+  await withRoom(1_000 * MIB);
+  expect(holdReplica((await request("node")).req, 5 * MIB)).toBeUndefined();
+  sender.res.end();
+  await turn;
 });
