@@ -227,6 +227,16 @@ it("ends expired objects by the clocks of most nodes, and none while these are u
   expect(a.table.version(id)?.state).toBe("gone");
 });
 
+it("tries again soon while the node has not joined, but not while only the clocks are unknown", async () => {
+  const { network, metastores, collector } = await openPair();
+  jest.spyOn(metastores.a.clock, "certainMs").mockReturnValue(null);
+  const view = jest.spyOn(metastores.a.clock, "view");
+  view.mockReturnValue({ ...network.viewOf("a"), joined: false });
+  expect(await collector.step(signal)).toEqual({ afterMs: 1_000 });
+  view.mockReturnValue({ ...network.viewOf("a"), joined: true });
+  expect(await collector.step(signal)).toBe("idle");
+});
+
 it("ends no object while too few nodes respond to say which rules are in force", async () => {
   const { clock, metastores, replicators, collector } = await openPair();
   const { a } = metastores;
