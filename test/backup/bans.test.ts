@@ -1,3 +1,8 @@
+import { changeName, writeChanges } from "../../src/backup/changes/change-file.ts";
+import { writeLines } from "../../src/backup/line-file.ts";
+import { FORMAT, snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
+import { readCatalog } from "../../src/backup/snapshots/catalog.ts";
+import { candidatesFor } from "../../src/backup/snapshots/find-snapshot.ts";
 import { BackedUpSite } from "../support/backup/erasing.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 
@@ -73,4 +78,46 @@ test("neither a dry run nor the restore of a bucket bans anything", async () => 
   await server.site.restore({ place: "docs/" });
   expect(planned).toContain(`the ban of ${banned}`);
   expect(await server.statusOf(banned)).toBe(404);
+});
+
+test.each([true, false])(
+  "a restore by hash needs a state before the ban (in the snapshot: %s)",
+  async (isInSnapshot) => {
+    await setUp({ isInSnapshot });
+    const refusal = `the backup has a ban of ${banned}`;
+    await server.site.renew();
+    await expect(server.site.restore({ place: banned })).rejects.toThrow(refusal);
+    await expect(server.site.restore({ place: banned, atMs: server.calendar.nowMs })).rejects.toThrow(refusal);
+    expect(await server.statusOf(banned)).toBe(404);
+
+    await server.site.restore({ place: other });
+    await server.site.restore({ place: banned, atMs: beforeBanMs });
+    expect(await server.statusOf(other)).toBe(200);
+    expect(await server.statusOf(banned)).toBe(200);
+  },
+);
+
+test("a restore by hash heeds the ban in a later snapshot, unless it names an earlier one", async () => {
+  server = await new BackedUpSite(new MemoryTarget()).start();
+  const hash = await server.store("illegal");
+  const { snapshot } = await server.site.backUp();
+  await server.ban(hash);
+  server.calendar.nowMs += 1_000;
+  await server.site.backUp();
+  await server.site.renew();
+  await expect(server.site.restore({ place: hash })).rejects.toThrow("has a ban");
+  await server.site.restore({ place: hash, snapshot });
+  expect(await server.statusOf(hash)).toBe(200);
+});
+
+test("an empty snapshot is not skipped if its change files have a ban", async () => {
+  const target = new MemoryTarget();
+  server = await new BackedUpSite(target).start();
+  const name = snapshotName(1_000);
+  await writeLines(target, snapshotPath(name), { format: FORMAT }, []);
+  async function* lines() {
+    yield { kind: "ban", ban: "a".repeat(40) } as const;
+  }
+  await writeChanges(target, { snapshot: name, name: changeName(2_000, "00") }, { parent: null }, lines());
+  expect(await candidatesFor(target, await readCatalog(target), { wanted: "" })).toMatchObject([{ isEmpty: false }]);
 });

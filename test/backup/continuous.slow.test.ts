@@ -6,7 +6,7 @@ import { checkBackup } from "../../src/backup/check.ts";
 import { TargetFull } from "../../src/backup/full-target.ts";
 import { removeOld } from "../../src/backup/keep.ts";
 import { BLOBS_MARKER, FORMAT_MARKER, listSnapshots, snapshotMs } from "../../src/backup/snapshot.ts";
-import { findSnapshotWithBlob } from "../../src/backup/snapshots/find-snapshot.ts";
+import { findSnapshotWithBlob } from "../../src/backup/snapshots/find-blob.ts";
 import { CaskError } from "../../src/core/errors.ts";
 import { keyOfHex } from "../../src/core/key.ts";
 import type { PruningState } from "../../src/protocol/continuous-backup.ts";

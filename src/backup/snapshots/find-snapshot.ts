@@ -1,5 +1,4 @@
 import { CaskError, messageOf } from "../../core/errors.ts";
-import { hexOf, type Key } from "../../core/key.ts";
 import { quoted } from "../../core/printable.ts";
 import { describeMissingLists, listBlobLists, listsAfter, readBlobLists } from "../changes/blob-lists.ts";
 import { newestIntactChain } from "../changes/chain.ts";
@@ -7,7 +6,7 @@ import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../change
 import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
 import { isVersion, type Saved } from "../lines.ts";
-import { readSnapshot, snapshotMs, snapshotPath } from "../snapshot.ts";
+import { snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../target.ts";
 import { optionsOf } from "../timeline/timeline.ts";
 import { type CatalogEntry, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
@@ -92,35 +91,6 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
   throw new CaskError("NOT_FOUND", `${target.name} has ${what}. The latest: ${names.join(", ")}`);
 }
 
-/**
- * Returns the newest state that has a standalone blob. Any one will do, because the hash verifies the bytes. Rejects
- * with NOT_FOUND.
- */
-export async function findSnapshotWithBlob(
-  target: Target,
-  key: Key,
-  { wanted, atMs = Number.POSITIVE_INFINITY, onNote }: Pick<SnapshotQuery<unknown>, "wanted" | "atMs" | "onNote">,
-): Promise<{ readonly snapshot: string; readonly atMs: number | undefined }> {
-  const unread = new Set((await listBlobLists(target)).filter((list) => changeMs(list) <= atMs));
-  for (const entry of matchingName(await readCatalog(target), wanted).toReversed()) {
-    if (stateMsOf(entry) > atMs) continue;
-    const lists = listsAfter(entry, [...unread]);
-    for (const list of lists) unread.delete(list);
-    if ((await readBlobLists(target, lists)).blobs.has(key)) return { snapshot: entry.name, atMs };
-    if (entry.blobs === 0) continue;
-    try {
-      for await (const saved of readSnapshot(target, entry.name)) {
-        if (saved.kind === "blob" && saved.blob === hexOf(key)) return { snapshot: entry.name, atMs: undefined };
-      }
-    } catch (error) {
-      if (!(error instanceof DamagedFile)) throw error;
-      onNote(messageOf(error));
-    }
-  }
-  const which = wanted === "" && !Number.isFinite(atMs) ? "snapshot" : "such snapshot";
-  throw new CaskError("NOT_FOUND", `no ${which} in ${target.name} has the blob ${key}`);
-}
-
 /** Returns the snapshots that the query allows, each with the change files that it allows. */
 export async function candidatesFor(
   target: Target,
@@ -136,19 +106,21 @@ export async function candidatesFor(
     if (isTooLate(stateMsOf(entry)) && atMs !== snapshotMs(entry.name)) continue;
     const changes = (allChanges?.get(entry.name) ?? []).filter((file) => !isTooLate(changeMs(file)));
     const laterLists = listsAfter(entry, allLists).filter((list) => !isTooLate(changeMs(list)));
-    const isEmpty = entry.isEmpty && laterLists.length === 0 && !(await addsVersions(target, changes));
+    const isEmpty = entry.isEmpty && laterLists.length === 0 && !(await addsVersionsOrBans(target, changes));
     candidates.push({ ...entry, changes, laterLists, isEmpty });
   }
   return candidates;
 }
 
-/** Whether change files give an empty snapshot any versions. Damaged ones count, so that their damage is reported. */
-async function addsVersions(target: Target, files: readonly ChangeFile[]): Promise<boolean> {
+/** Whether change files give an empty snapshot versions or bans. Damaged ones count, so that they are reported. */
+async function addsVersionsOrBans(target: Target, files: readonly ChangeFile[]): Promise<boolean> {
   const last = files.at(-1);
   if (!last) return false;
   const chain = await newestIntactChain(target, files);
   if (chain.at(-1)?.name !== last.name) return true;
-  for await (const line of readState(target, { snapshot: last.snapshot, chain })) if (isVersion(line)) return true;
+  for await (const line of readState(target, { snapshot: last.snapshot, chain })) {
+    if (isVersion(line) || line.kind === "ban") return true;
+  }
   return false;
 }
 
@@ -191,7 +163,7 @@ async function readChosen<T>(
 }
 
 /** An exact name wins. Snapshots that a person has copied or renamed match a prefix only if no others do. */
-function matchingName(catalog: readonly CatalogEntry[], wanted: string): CatalogEntry[] {
+export function matchingName(catalog: readonly CatalogEntry[], wanted: string): CatalogEntry[] {
   const exact = catalog.filter(({ name }) => name === wanted);
   if (exact.length > 0) return exact;
   const matches = catalog.filter(({ name }) => name.startsWith(wanted));
