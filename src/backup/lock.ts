@@ -133,7 +133,7 @@ export class Lock {
         await this.target.delete(path);
         continue;
       }
-      const what = holder.purpose === "removal" ? "a removal of old snapshots" : "a backup";
+      const what = holder.purpose === "removal" ? "an erasure or a removal of old snapshots" : "a backup";
       const since = new Date(holder.renewedMs).toISOString();
       const storedPath = this.target.isEncrypted ? path + SUFFIX : path;
       throw new CaskError(

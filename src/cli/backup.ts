@@ -57,7 +57,7 @@ export function runBackup(cask: Cask, terminal: Terminal, to: string, options: B
 }
 
 /** After Ctrl-C or SIGTERM, the process ends by that signal when `work` has ended. A second one ends it at once. */
-export async function untilInterrupted(work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+export async function untilInterrupted<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const interrupted = new AbortController();
   setMaxListeners(0, interrupted.signal); // one for each transfer
   let end: (() => void) | undefined;
@@ -70,7 +70,7 @@ export async function untilInterrupted(work: (signal: AbortSignal) => Promise<vo
   };
   process.on("SIGINT", onSignal).on("SIGTERM", onSignal);
   try {
-    await work(interrupted.signal);
+    return await work(interrupted.signal);
   } finally {
     stopListening();
     end?.();

@@ -239,9 +239,12 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     .command("purge [place]")
     .description("erase all deleted objects from every drive, or only a hash, <bucket>/<key> or <prefix>/ (admin)")
     .option("-y, --yes", "do not ask before erasing a place")
-    .action((place, options) =>
-      place === undefined ? purge(admin(), terminal()) : purgePlace(admin(), terminal(), place, options),
-    );
+    .action(async (place, options) => {
+      if (place !== undefined) return purgePlace(admin(), terminal(), place, options);
+      // In a script, an unset variable must not turn the purge of one place into that of all buckets.
+      if (options.yes) throw new CaskError("BAD_REQUEST", "nothing was purged, because --yes needs a place");
+      return purge(admin(), terminal());
+    });
   cask
     .command("remove <uuid>")
     .description("remove a node that will never return; a prefix of its UUID is enough (admin)")

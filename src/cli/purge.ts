@@ -4,7 +4,7 @@ import type { Cask } from "../client/cask-on-node.ts";
 import { SystemClock } from "../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
-import { formatPlace, isPrefix, type Place, parsePlace } from "../core/place.ts";
+import { formatPlace, hintForEmpty, isPrefix, type Place, parsePlace } from "../core/place.ts";
 import { quoted } from "../core/printable.ts";
 import type { PlaceContents, PurgeAnswer } from "../protocol/purge.ts";
 import { pathTo } from "../protocol/routes.ts";
@@ -16,7 +16,10 @@ const NOTE_AFTER_MS = 3_000;
 /** The nodes go on by themselves afterwards. */
 const WAIT_MAX_MS = 60_000;
 
-/** Erases what was deleted in one place, and waits until the running nodes have done so. */
+const LATER =
+  'Each node finishes while it runs, but one of version 0.10 only after its upgrade. "cask status" shows what remains';
+
+/** Erases what was deleted in one place, and waits for the running nodes. Exits with 1 unless all have finished. */
 export async function purgePlace(cask: Cask, terminal: Terminal, text: string, { yes = false }): Promise<void> {
   const place = parsePlace(text);
   const question = `Erase ${describeScope(place)} from every drive? That can't be undone.`;
@@ -25,10 +28,24 @@ export async function purgePlace(cask: Cask, terminal: Terminal, text: string, {
   const unfinished = await waitForErasure(cask, terminal);
   const lines = [
     ...describeOutcome(place, answer, unfinished === null),
-    ...(unfinished === null ? [] : [`${unfinished}. The nodes finish by themselves, and "cask status" shows that`]),
+    ...(unfinished === null ? [] : [`${unfinished}. ${LATER}`]),
   ];
   await terminal.result({ place: formatPlace(place), ...answer, finished: unfinished === null }, lines);
-  terminal.note(`backups keep it until you run: cask backup erase TARGET ${quoted(formatPlace(place))}`);
+  terminal.note(adviseOnBackups(place, answer));
+  if (unfinished !== null) process.exitCode = 1;
+}
+
+/** Unlike a purge, an erasure from the backup does not spare what the cluster still has. */
+function adviseOnBackups(place: Place, { versions }: PurgeAnswer): string[] {
+  const command = `cask backup erase TARGET ${quoted(formatPlace(place))}`;
+  const mayHaveKept = versions && (versions.current + versions.noncurrent > 0 || versions.incomplete);
+  if (!mayHaveKept) return [`backups keep it until you run: ${command}`];
+  const narrower = "blob" in place || !isPrefix(place) ? "" : " To spare them, erase only the deleted keys.";
+  return [
+    "WARNING: an erasure from the backup also removes the current and noncurrent versions that this purge has kept, " +
+      `with all their saved history.${narrower}`,
+    `backups keep the purged versions until you run: ${command}`,
+  ];
 }
 
 function describeScope(place: Place): string {
@@ -51,15 +68,19 @@ function describeOutcome(place: Place, { versions, banned }: PurgeAnswer, isFini
   const name = formatPlace(place);
   const erased = (what: string) => (isFinished ? `erased ${what} from every drive` : `purged ${what}`);
   if ("blob" in place || !versions) {
-    return [banned ? erased(name) : `${name} is neither stored nor banned. If it has never been, check the hash`];
+    if (banned) return [erased(name)];
+    return [
+      `${name} is neither stored nor banned; ${erased("any bytes that were left of it")}`,
+      'unless "cask gc" has deleted it, check the hash',
+    ];
   }
-  const mayMeanPrefix = !isPrefix(place) && versions.current + versions.noncurrent === 0;
-  const hint = mayMeanPrefix ? "; a prefix ends with a slash" : "";
+  const hint = versions.current + versions.noncurrent === 0 ? hintForEmpty(place) : null;
   const outcome =
     versions.deleted > 0 || versions.incomplete
       ? erased(`${countOf(versions, "deleted", "deleted or overwritten version")} of ${name}`)
-      : `${name} has no deleted or overwritten versions whose data is still kept${hint}`;
-  return [outcome, ...describeKept(versions)];
+      : `${name} has no deleted or overwritten versions whose data is still kept${hint ? `; ${hint}` : ""}`;
+  const uploads = "any unfinished multipart upload there keeps its parts: abort it, and purge again";
+  return [outcome, ...describeKept(versions), uploads];
 }
 
 function describeKept(versions: PlaceContents): string[] {

@@ -7,7 +7,7 @@ import type { Cask, DownloadOptions } from "../client/cask-on-node.ts";
 import type { Content } from "../client/upload.ts";
 import { CaskError, messageOf } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
-import { isKey } from "../core/key.ts";
+import { exportedKeyIn, isKey } from "../core/key.ts";
 import { blobHashIn } from "../core/place.ts";
 import { printable, quoted, quotedPath } from "../core/printable.ts";
 import { removeBlob } from "./remove-blob.ts";
@@ -170,6 +170,8 @@ export async function remove(cask: Cask, terminal: Terminal, files: readonly str
   for (const file of files) {
     const { bucket, name } = placeIn(file);
     const blobHash = blobHashIn(file);
+    const bareHash = blobHash ? null : exportedKeyIn(file);
+    if (bareHash) throw new CaskError("BAD_REQUEST", `${file.trim()} is no object: did you mean ${bareHash}?`);
     if (blobHash) await removeBlob(cask, terminal, blobHash);
     else if (await cask.bucket(bucket).delete(name)) {
       const undo = `cask undelete ${quoted(file)}`;

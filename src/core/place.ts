@@ -21,10 +21,14 @@ export function parsePlace(text: string): Place {
   return { bucket, name: name.join("/") };
 }
 
-/** Like `exportedKeyIn`, but throws BAD_KEY if the text is meant as a hash, and is malformed. */
+/**
+ * Reads a hash in either case, and with white space around it. It needs its `sha1:`, because 40 hexadecimal digits are
+ * also a valid bucket name. Throws BAD_KEY if the rest is malformed.
+ */
 export function blobHashIn(text: string): Key | null {
+  if (!/^\s*sha1:/i.test(text)) return null;
   const hash = exportedKeyIn(text);
-  if (hash || !/^\s*sha1:/i.test(text)) return hash;
+  if (hash) return hash;
   throw new CaskError("BAD_KEY", `${text} is not a hash: expected sha1: and 40 hexadecimal digits`);
 }
 
@@ -34,6 +38,14 @@ export function formatPlace(place: Place): string {
 
 export function isPrefix({ name }: ObjectPlace): boolean {
   return name === "" || name.endsWith("/");
+}
+
+/** Says what the operator may have meant by a place in which nothing was found. */
+export function hintForEmpty(place: Place): string | null {
+  if ("blob" in place) return null;
+  if (!isPrefix(place)) return "a prefix ends with a slash";
+  const hash = place.name === "" ? exportedKeyIn(place.bucket) : null;
+  return hash && `did you mean ${hash}?`;
 }
 
 export function containsObject(place: ObjectPlace, object: ObjectPlace): boolean {

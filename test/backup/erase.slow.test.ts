@@ -1,7 +1,13 @@
 import { readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { PutBucketVersioningCommand } from "@aws-sdk/client-s3";
+import {
+  CompleteMultipartUploadCommand,
+  CreateMultipartUploadCommand,
+  PutBucketVersioningCommand,
+  UploadPartCommand,
+} from "@aws-sdk/client-s3";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
+import { readLines } from "../../src/backup/line-file.ts";
 import { readCatalog } from "../../src/backup/snapshots/catalog.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { EncryptedMemoryTarget } from "../support/backup/encrypted-memory-target.ts";
@@ -31,11 +37,15 @@ async function saveSecrets(target: Target): Promise<number> {
   return beforeDeletionMs;
 }
 
-async function enableVersioning(): Promise<void> {
+function s3Client() {
   const credentials = { accessKeyId: "boss", secretAccessKey: "secret-of-boss" };
-  const command = new PutBucketVersioningCommand({ Bucket: "docs", VersioningConfiguration: { Status: "Enabled" } });
   const systemClockOffset = server.calendar.nowMs - Date.now();
-  await s3ClientFor(server.site.s3Url, { credentials, systemClockOffset }).send(command);
+  return s3ClientFor(server.site.s3Url, { credentials, systemClockOffset });
+}
+
+async function enableVersioning(): Promise<void> {
+  const command = new PutBucketVersioningCommand({ Bucket: "docs", VersioningConfiguration: { Status: "Enabled" } });
+  await s3Client().send(command);
 }
 
 test("erases a key from snapshots and change files, which then restore the rest", async () => {
@@ -105,6 +115,39 @@ test("keeps the bytes that another key or a blob has too, and names these", asyn
   expect(await server.erase("docs/env")).toMatchObject({ contents: 1, shared_with: ["docs/copy", hash] });
   expect(await server.recover()).toEqual({ ...REST, "docs/copy": "first secret" });
   expect(await server.statusOf(hash)).toBe(200);
+});
+
+test("names a multipart upload whose only part has the bytes of a blob", async () => {
+  await saveSecrets(new MemoryTarget());
+  const hash = await server.store("one part");
+  const object = { Bucket: "docs", Key: "parts" };
+  const { UploadId } = await s3Client().send(new CreateMultipartUploadCommand(object));
+  const { ETag } = await s3Client().send(
+    new UploadPartCommand({ ...object, UploadId, PartNumber: 1, Body: "one part" }),
+  );
+  const MultipartUpload = { Parts: [{ PartNumber: 1, ETag }] };
+  await s3Client().send(new CompleteMultipartUploadCommand({ ...object, UploadId, MultipartUpload }));
+  await server.round();
+
+  expect(await server.erase(hash)).toMatchObject({ shared_with: ["docs/parts"], keys: 1, in_newest_state: 1 });
+});
+
+test("counts each key and version once, and those that the newest state has", async () => {
+  await saveSecrets(new MemoryTarget());
+  await server.site.backUp();
+  await server.site.put("docs/page", "a new page");
+  await server.round();
+  expect(await server.erase("docs/")).toMatchObject({ keys: 3, saved_versions: 5, in_newest_state: 2, clusters: 1 });
+});
+
+test("leaves a mark that version 0.10 takes for a snapshot of a later format, and this one for none", async () => {
+  const target = new MemoryTarget();
+  await saveSecrets(target);
+  await server.erase("docs/env");
+  const mark = [...target.files.keys()].find((path) => /^snapshots\/erasure-.*\.jsonl\.gz$/.test(path)) as string;
+  const formatOfOldSnapshots = 4;
+  await expect(readLines(target, mark, formatOfOldSnapshots).next()).rejects.toMatchObject({ code: "BAD_ROOT" });
+  expect(await readCatalog(target)).toHaveLength(1);
 });
 
 test("a running backup saves again what the cluster still has", async () => {

@@ -2,8 +2,12 @@ import { containsObject, parsePlace, placesAround } from "../../src/core/place.t
 
 const HEX = "f572d396fae9206628714fb2ce00f72e94f2258f";
 
-test.each([`sha1:${HEX}`, `sha1:${HEX}\r`, HEX, ` SHA1:${HEX.toUpperCase()}\r\n`])("reads %j as a hash", (text) => {
+test.each([`sha1:${HEX}`, `sha1:${HEX}\r`, ` SHA1:${HEX.toUpperCase()}\r\n`])("reads %j as a hash", (text) => {
   expect(parsePlace(text)).toEqual({ blob: `sha1:${HEX}` });
+});
+
+test("reads 40 hexadecimal digits without sha1: as a bucket", () => {
+  expect(parsePlace(HEX)).toEqual({ bucket: HEX, name: "" });
 });
 
 test.each([

@@ -10,27 +10,52 @@ import { Lock } from "../lock.ts";
 import { FORMAT, listSnapshots } from "../snapshot.ts";
 import { isErased } from "./erased-lines.ts";
 import { eraseFormerVersions } from "./former-versions.ts";
+import type { Scope } from "./scope.ts";
 import { type AffectedFile, Survey, type SurveyOptions } from "./survey.ts";
 
 const CONCURRENCY = 16;
+
+/** What an erasure is about to do. */
+export interface ErasePlan extends Scope {
+  /** Up to 20 other object keys and blobs that have the same bytes, and so keep them in the target. */
+  readonly shared_with: readonly string[];
+  /** Whether it stops a continuous backup of version 0.10, should that still run. */
+  readonly stopsOldRelease: boolean;
+}
 
 export interface EraseOptions extends SurveyOptions {
   readonly clock: Clock;
   readonly onNote: (text: string) => void;
   /** Called for whatever may still hold bytes of the place, such as a version with an object lock. */
   readonly onProblem: (problem: string) => void;
+  /** Called before anything is changed. A repetition can't find the sharers of the lines that are gone by then. */
+  readonly onPlan?: (plan: ErasePlan) => void;
 }
 
-export interface EraseResult {
+export interface EraseResult extends Omit<ErasePlan, "stopsOldRelease"> {
   /** The number of snapshots, change files and blob lists that had the place. */
   readonly rewritten: number;
   /** The number of deleted contents. It includes those that no state named. */
   readonly contents: number;
   /** The number of deleted noncurrent versions of contents, in a bucket with versioning. */
   readonly versions: number;
-  /** Up to 20 other object keys and blobs that have the same bytes, and so keep them in the target. */
-  readonly shared_with: readonly string[];
   readonly problems: number;
+}
+
+/** Changes nothing, and keeps no backup out. It leaves no lock, because an operator may take long to decide. */
+export async function planErasure(options: EraseOptions): Promise<ErasePlan> {
+  await assertHasSnapshots(options);
+  return Lock.holdWhenFree(options.target, "backup", options, async () => planOf(await Survey.of(options)));
+}
+
+async function planOf(survey: Survey): Promise<ErasePlan> {
+  const stopsOldRelease = survey.hasOldWriter && survey.affected.length > 0;
+  return { ...survey.scope, shared_with: await survey.findSharers(), stopsOldRelease };
+}
+
+/** A lock would create a mistyped target. */
+async function assertHasSnapshots({ target }: EraseOptions): Promise<void> {
+  if ((await listSnapshots(target)).length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
 }
 
 /**
@@ -38,16 +63,16 @@ export interface EraseResult {
  * any moment, because a content is deleted only after all files that named it were rewritten.
  */
 export async function eraseFromBackup(options: EraseOptions): Promise<EraseResult> {
-  const { target } = options;
-  // The lock would create a mistyped target.
-  if ((await listSnapshots(target)).length === 0) throw new CaskError("NOT_FOUND", `${target.name} has no snapshots`);
-  return Lock.holdWhenFree(target, "removal", options, (lock) => erase(options, lock));
+  await assertHasSnapshots(options);
+  return Lock.holdWhenFree(options.target, "removal", options, (lock) => erase(options, lock));
 }
 
 async function erase(options: EraseOptions, lock: Lock): Promise<EraseResult> {
   const { target } = options;
   const survey = await Survey.of(options);
   const { affected } = survey;
+  const plan = await planOf(survey);
+  options.onPlan?.(plan);
   await lock.confirm();
   if (affected.length > 0) await markErasure(target);
   // The order matters. If the change file that has deleted an object lost that line first, the object would be back.
@@ -61,8 +86,11 @@ async function erase(options: EraseOptions, lock: Lock): Promise<EraseResult> {
     problems++;
     options.onProblem(problem);
   };
+  const knownCount = survey.erased.count;
   const versions = await eraseFormerVersions({ ...options, survey, onProblem });
-  return { rewritten: affected.length, contents, versions, shared_with: await survey.findSharers(), problems };
+  // Former versions of the files may have revealed further contents of the place.
+  const sharers = survey.erased.count > knownCount ? await survey.findSharers() : plan.shared_with;
+  return { ...survey.scope, rewritten: affected.length, contents, versions, shared_with: sharers, problems };
 }
 
 /** A file without any other line stays too, because later ones name it as their parent or predecessor. */

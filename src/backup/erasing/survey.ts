@@ -7,13 +7,16 @@ import type { Place } from "../../core/place.ts";
 import { KeyTable } from "../../storage/key-table.ts";
 import { blobListPath } from "../changes/blob-lists.ts";
 import { changePath } from "../changes/change-file.ts";
-import { tableKeyOf } from "../contents.ts";
+import { algorithmOf, hashOfChunks, readContent, tableKeyOf, UnreadableContent } from "../contents.ts";
+import { MARK_FORMAT } from "../erasure-marks.ts";
 import { findIndexFiles } from "../index-files.ts";
 import { DamagedFile, readLines } from "../line-file.ts";
 import { hasData, hashesIn, isMultipart, type Line, sizeOf } from "../lines.ts";
 import { FORMAT, type Header, snapshotPath } from "../snapshot.ts";
+import { hasGeneratedName } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
 import { ErasedTotals, isErased } from "./erased-lines.ts";
+import { countInNewestStates, DistinctVersions, type Scope } from "./scope.ts";
 
 const CONCURRENCY = 8;
 
@@ -38,10 +41,15 @@ export class Survey {
   readonly kept = new KeyTable();
   /** The contents that lines of the place name. */
   readonly erased = new KeyTable();
-  /** The SHA-1 of the place's bytes. A blob and an object with the same bytes are stored under different hashes. */
-  private readonly erasedSha1s = new KeyTable();
+  scope: Scope = { keys: 0, saved_versions: 0, in_newest_state: 0, clusters: 0 };
+  /** Whether a release that does not heed the marks of erasures has made the newest snapshot of any cluster. */
+  hasOldWriter = false;
+  /** Further hashes of the place's bytes. A blob and an object with the same bytes are stored under different ones. */
+  private readonly otherHashes = new KeyTable();
+  private readonly found = new DistinctVersions();
+  private readonly formatsByPath = new Map<string, number>();
   private readonly options: SurveyOptions;
-  private hasMetSharer = false;
+  private needsSecondReading = false;
   private paths: readonly string[] = [];
   private readonly affectedByPath = new Map<string, AffectedFile>();
 
@@ -55,13 +63,25 @@ export class Survey {
   static async of(options: SurveyOptions): Promise<Survey> {
     const survey = new Survey(options);
     try {
-      const { catalog, changes, blobLists } = await findIndexFiles(options.target, {});
+      const files = await findIndexFiles(options.target, {});
+      const { catalog, changes, blobLists } = files;
+      await survey.addSha256OfBlob();
       survey.paths = [
         ...catalog.map(({ name }) => snapshotPath(name)),
         ...[...changes.values()].flat().map(changePath),
         ...blobLists.map(blobListPath),
       ];
       await forEachOf(survey.paths, CONCURRENCY, (path) => survey.read(path));
+      const newestByCluster = new Map(catalog.filter(hasGeneratedName).map(({ cluster, name }) => [cluster, name]));
+      const formats = [...newestByCluster.values()].map((name) => survey.formatsByPath.get(snapshotPath(name)) ?? 0);
+      survey.hasOldWriter = formats.some((format) => format < MARK_FORMAT);
+      const { keys, versions } = survey.found;
+      survey.scope = {
+        keys: keys.count,
+        saved_versions: versions.count,
+        in_newest_state: versions.count > 0 ? await countInNewestStates(files, options) : 0,
+        clusters: newestByCluster.size,
+      };
     } catch (error) {
       if (!hasCode(error, "CORRUPT")) throw error;
       const advice = "No restore can use that file, so delete it and repeat the command";
@@ -78,7 +98,26 @@ export class Survey {
   noteErased(line: Line): void {
     for (const hash of hashesIn(line)) this.erased.insert(tableKeyOf(hash));
     const sha1 = sha1Of(line);
-    if (sha1) this.erasedSha1s.insert(tableKeyOf(sha1));
+    if (sha1) this.otherHashes.insert(tableKeyOf(sha1));
+    // A later release stores the same bytes under their SHA-256, so `kept` can't reveal such an object.
+    this.needsSecondReading ||= hasData(line) && hashesIn(line).some((hash) => algorithmOf(hash) === "sha1");
+  }
+
+  /** The line of a multipart upload has only the SHA-256 of each part, and that of a blob only its SHA-1. */
+  private async addSha256OfBlob(): Promise<void> {
+    const { target, place } = this.options;
+    if (!("blob" in place)) return;
+    try {
+      this.otherHashes.insert(tableKeyOf(await hashOfChunks(readContent(target, hexOf(place.blob)), "sha256")));
+    } catch (error) {
+      // A blob that can't be read must still be erased.
+      const isUnreadable =
+        error instanceof UnreadableContent ||
+        hasCode(error, "NOT_FOUND") ||
+        hasCode(error, "KEY_MISMATCH") ||
+        hasCode(error, "CORRUPT");
+      if (!isUnreadable) throw error;
+    }
   }
 
   /** Returns some of the object keys and blobs outside the place that have bytes of it. */
@@ -100,8 +139,8 @@ export class Survey {
 
   /** Saves reading all files again. The first reading misses only the lines that precede those of the place. */
   private mayHaveSharers(): boolean {
-    if (this.hasMetSharer) return true;
-    for (const hashes of [this.erased, this.erasedSha1s]) {
+    if (this.needsSecondReading) return true;
+    for (const hashes of [this.erased, this.otherHashes]) {
       for (const key of hashes.keys()) if (this.kept.has(key)) return true;
     }
     return false;
@@ -109,10 +148,9 @@ export class Survey {
 
   private hasErasedBytes(line: Line): boolean {
     const sha1 = sha1Of(line);
-    if (sha1 && this.erasedSha1s.has(tableKeyOf(sha1))) return true;
-    return (
-      hasData(line) && line.contents.some(([hash, sizeBytes]) => sizeBytes > 0 && this.erased.has(tableKeyOf(hash)))
-    );
+    if (sha1 && this.otherHashes.has(tableKeyOf(sha1))) return true;
+    const isOfPlace = (hash: string) => this.erased.has(tableKeyOf(hash)) || this.otherHashes.has(tableKeyOf(hash));
+    return hasData(line) && line.contents.some(([hash, sizeBytes]) => sizeBytes > 0 && isOfPlace(hash));
   }
 
   private async read(path: string): Promise<void> {
@@ -131,16 +169,18 @@ export class Survey {
         throw new DamagedFile(path, "a line is malformed", error);
       }
     }
+    this.formatsByPath.set(path, header.format);
     if (totals.lines > 0) this.affectedByPath.set(path, { path, header: totals.subtractFrom(header) });
   }
 
   private add(line: Line, totals: ErasedTotals): void {
     if (isErased(line, this.options.place)) {
       totals.add(line);
+      this.found.add(line);
       this.noteErased(line);
     } else {
       for (const hash of hashesIn(line)) this.kept.insert(tableKeyOf(hash));
-      this.hasMetSharer ||= this.hasErasedBytes(line);
+      this.needsSecondReading ||= this.hasErasedBytes(line);
     }
   }
 }
@@ -148,5 +188,8 @@ export class Survey {
 /** Returns null for a line without bytes, and for one that has no hash of them all. */
 function sha1Of(line: Line): string | null {
   if (line.kind === "blob") return line.blob;
-  return hasData(line) && sizeOf(line) > 0 && !isMultipart(line.file) ? line.file.sha1 : null;
+  if (!hasData(line) || sizeOf(line) === 0) return null;
+  if (!isMultipart(line.file)) return line.file.sha1;
+  const [hash = "", ...others] = hashesIn(line);
+  return others.length === 0 && algorithmOf(hash) === "sha1" ? hash : null;
 }

@@ -122,7 +122,8 @@ test("a node that was away erases the bytes when it is back", async () => {
   await send("DELETE", urlOf("docs/env"));
   await cask("rm", key);
   for (const place of ["docs/env", key]) {
-    expect((await cask("purge", place, "--yes")).result).toMatchObject({ finished: false });
+    const unfinished = await startCask(cluster.node(0).url, "purge", place, "--yes").ended;
+    expect(unfinished).toMatchObject({ code: 1, result: { finished: false } });
   }
   expect(await holdersOf(secret)).toEqual(["node2"]);
 
