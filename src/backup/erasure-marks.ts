@@ -6,28 +6,20 @@
  * still has it would be missing from all later states, because it has not changed. So an erasure leaves a mark before
  * it changes anything, each snapshot records the marks that preceded it, and no changes are added to a snapshot that
  * lacks a mark.
- *
- * Version 0.10 does not know that rule. It takes a mark for the newest snapshot, in a format that it can't read, and so
- * its continuous backup stops until it is upgraded.
  */
 
 import { SystemRandom } from "../core/random.ts";
-import { EXTENSION, writeLines } from "./line-file.ts";
-import { ERASURE_MARK_PATH, type Header, SNAPSHOTS } from "./snapshot.ts";
+import { type Header, SNAPSHOTS } from "./snapshot.ts";
 import type { Target } from "./target.ts";
 
-/** The first format whose writers heed the marks. */
-export const MARK_FORMAT = 7;
-const ID_BYTES = 8;
-
 /** The marks are among the snapshots, because each round lists these anyway. */
-function markPath(id: string): string {
-  return `${SNAPSHOTS}erasure-${id}${EXTENSION}`;
-}
+const MARK_PREFIX = `${SNAPSHOTS}erasure-`;
+const MARK_PATH = /^snapshots\/erasure-[0-9a-f]+$/;
+const ID_BYTES = 8;
 
 /** Returns the ids of the marks in a listing of the snapshots' folder. */
 export function erasureMarksIn(paths: Iterable<string>): string[] {
-  return [...paths].flatMap((path) => ERASURE_MARK_PATH.exec(path)?.[1] ?? []).sort();
+  return [...paths].flatMap((path) => (MARK_PATH.test(path) ? path.slice(MARK_PREFIX.length) : [])).sort();
 }
 
 export async function listErasureMarks(target: Target): Promise<string[]> {
@@ -50,6 +42,9 @@ export function precedesErasure({ erasures = [] }: Pick<Header, "erasures">, mar
 /** Leaves a new mark in place of the former ones. The caller must hold the lock for a removal. */
 export async function markErasure(target: Target): Promise<void> {
   const former = await listErasureMarks(target);
-  await writeLines(target, markPath(new SystemRandom().hex(ID_BYTES)), { format: MARK_FORMAT }, []);
-  for (const mark of former) await target.delete(markPath(mark));
+  async function* text() {
+    yield Buffer.from("cask backup erase has changed the snapshots that don't name this file\n");
+  }
+  await target.put(MARK_PREFIX + new SystemRandom().hex(ID_BYTES), text());
+  for (const mark of former) await target.delete(MARK_PREFIX + mark);
 }

@@ -17,8 +17,8 @@ export const FORMAT_MARKER = `${SNAPSHOTS}continuous${EXTENSION}`;
 /** Does the same for blob lists, which releases before 0.7 don't know. */
 export const BLOBS_MARKER = `${SNAPSHOTS}blobs${EXTENSION}`;
 
-/** The marks of `erasure-marks.ts`, which are no snapshots either. The group is the mark's id. */
-export const ERASURE_MARK_PATH = /^snapshots\/erasure-([0-9a-f]+)\.jsonl\.gz$/;
+/** No snapshot either. See `erasing/old-release.ts`. */
+export const STOP_MARKER = `${SNAPSHOTS}9999-12-31T23-59-59.999Z${EXTENSION}`;
 
 export interface BucketTotals {
   readonly bucket: string;
@@ -88,7 +88,7 @@ export interface Header {
 export async function listSnapshots(target: Target): Promise<string[]> {
   const names: string[] = [];
   for await (const path of target.list(SNAPSHOTS)) {
-    const isMarker = path === FORMAT_MARKER || path === BLOBS_MARKER || ERASURE_MARK_PATH.test(path);
+    const isMarker = path === FORMAT_MARKER || path === BLOBS_MARKER || path === STOP_MARKER;
     if (path.endsWith(EXTENSION) && !isMarker) names.push(path.slice(SNAPSHOTS.length, -EXTENSION.length));
   }
   const isTime = (name: string) => Number.isFinite(snapshotMs(name));

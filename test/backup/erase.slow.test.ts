@@ -7,8 +7,9 @@ import {
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { readLines } from "../../src/backup/line-file.ts";
-import { readCatalog } from "../../src/backup/snapshots/catalog.ts";
+import { readLines, writeLines } from "../../src/backup/line-file.ts";
+import { snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
+import { hasGeneratedName, readCatalog } from "../../src/backup/snapshots/catalog.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { EncryptedMemoryTarget } from "../support/backup/encrypted-memory-target.ts";
 import { BackedUpSite, holds } from "../support/backup/erasing.ts";
@@ -140,14 +141,41 @@ test("counts each key and version once, and those that the newest state has", as
   expect(await server.erase("docs/")).toMatchObject({ keys: 3, saved_versions: 5, in_newest_state: 2, clusters: 1 });
 });
 
-test("leaves a mark that version 0.10 takes for a snapshot of a later format, and this one for none", async () => {
-  const target = new MemoryTarget();
-  await saveSecrets(target);
-  await server.erase("docs/env");
-  const mark = [...target.files.keys()].find((path) => /^snapshots\/erasure-.*\.jsonl\.gz$/.test(path)) as string;
-  const formatOfOldSnapshots = 4;
-  await expect(readLines(target, mark, formatOfOldSnapshots).next()).rejects.toMatchObject({ code: "BAD_ROOT" });
-  expect(await readCatalog(target)).toHaveLength(1);
+describe("in a target of version 0.10", () => {
+  const OLD_FORMAT = 4;
+  const BLOB = "a".repeat(40);
+
+  /** Writes a snapshot for each time, in this order. */
+  async function oldTarget(timesMs: readonly number[]): Promise<MemoryTarget> {
+    const target = new MemoryTarget();
+    server = await new BackedUpSite(target).start();
+    for (const [index, timeMs] of timesMs.entries()) {
+      const header = { format: OLD_FORMAT, number: index + 1, cluster: "old" };
+      await writeLines(target, snapshotPath(snapshotName(timeMs)), header, [{ kind: "blob", blob: BLOB }]);
+    }
+    return target;
+  }
+
+  test("leaves what that version takes for the newest snapshot, in a later format", async () => {
+    const target = await oldTarget([1_000, 2_000]);
+    await server.erase(`sha1:${BLOB}`);
+    const names = [...target.files.keys()].flatMap((path) => /^snapshots\/(.*)\.jsonl\.gz$/.exec(path)?.[1] ?? []);
+    const newest = names
+      .filter((name) => hasGeneratedName({ name }))
+      .sort()
+      .at(-1) as string;
+    await expect(readLines(target, snapshotPath(newest), OLD_FORMAT).next()).rejects.toMatchObject({
+      code: "BAD_ROOT",
+    });
+    expect(await readCatalog(target)).toHaveLength(2);
+  });
+
+  test("changes nothing if a wrong clock has dated a snapshot so that this would not stop it", async () => {
+    const target = await oldTarget([2_000, 1_000]);
+    const before = new Map(target.files);
+    await expect(server.erase(`sha1:${BLOB}`)).rejects.toThrow("version 0.10 would miss the erasure");
+    expect(target.files).toEqual(before);
+  });
 });
 
 test("a running backup saves again what the cluster still has", async () => {

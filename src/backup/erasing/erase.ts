@@ -10,6 +10,7 @@ import { Lock } from "../lock.ts";
 import { FORMAT, listSnapshots } from "../snapshot.ts";
 import { isErased } from "./erased-lines.ts";
 import { eraseFormerVersions } from "./former-versions.ts";
+import { stopOldRelease } from "./old-release.ts";
 import type { Scope } from "./scope.ts";
 import { type AffectedFile, Survey, type SurveyOptions } from "./survey.ts";
 
@@ -49,7 +50,7 @@ export async function planErasure(options: EraseOptions): Promise<ErasePlan> {
 }
 
 async function planOf(survey: Survey): Promise<ErasePlan> {
-  const stopsOldRelease = survey.hasOldWriter && survey.affected.length > 0;
+  const { stopsOldRelease } = survey;
   return { ...survey.scope, shared_with: await survey.findSharers(), stopsOldRelease };
 }
 
@@ -74,6 +75,7 @@ async function erase(options: EraseOptions, lock: Lock): Promise<EraseResult> {
   const plan = await planOf(survey);
   options.onPlan?.(plan);
   await lock.confirm();
+  if (plan.stopsOldRelease) await stopOldRelease(target);
   if (affected.length > 0) await markErasure(target);
   // The order matters. If the change file that has deleted an object lost that line first, the object would be back.
   for (const file of affected) await rewrite(file, options, lock);

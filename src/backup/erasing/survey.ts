@@ -8,7 +8,6 @@ import { KeyTable } from "../../storage/key-table.ts";
 import { blobListPath } from "../changes/blob-lists.ts";
 import { changePath } from "../changes/change-file.ts";
 import { algorithmOf, hashOfChunks, readContent, tableKeyOf, UnreadableContent } from "../contents.ts";
-import { MARK_FORMAT } from "../erasure-marks.ts";
 import { findIndexFiles } from "../index-files.ts";
 import { DamagedFile, readLines } from "../line-file.ts";
 import { hasData, hashesIn, isMultipart, type Line, sizeOf } from "../lines.ts";
@@ -16,6 +15,7 @@ import { FORMAT, type Header, snapshotPath } from "../snapshot.ts";
 import { hasGeneratedName } from "../snapshots/catalog.ts";
 import type { Target } from "../target.ts";
 import { ErasedTotals, isErased } from "./erased-lines.ts";
+import { mustStopOldRelease } from "./old-release.ts";
 import { countInNewestStates, DistinctVersions, type Scope } from "./scope.ts";
 
 const CONCURRENCY = 8;
@@ -42,8 +42,8 @@ export class Survey {
   /** The contents that lines of the place name. */
   readonly erased = new KeyTable();
   scope: Scope = { keys: 0, saved_versions: 0, in_newest_state: 0, clusters: 0 };
-  /** Whether a release that does not heed the marks of erasures has made the newest snapshot of any cluster. */
-  hasOldWriter = false;
+  /** See `mustStopOldRelease`. It is false if no file is affected. */
+  stopsOldRelease = false;
   /** Further hashes of the place's bytes. A blob and an object with the same bytes are stored under different ones. */
   private readonly otherHashes = new KeyTable();
   private readonly found = new DistinctVersions();
@@ -72,15 +72,14 @@ export class Survey {
         ...blobLists.map(blobListPath),
       ];
       await forEachOf(survey.paths, CONCURRENCY, (path) => survey.read(path));
-      const newestByCluster = new Map(catalog.filter(hasGeneratedName).map(({ cluster, name }) => [cluster, name]));
-      const formats = [...newestByCluster.values()].map((name) => survey.formatsByPath.get(snapshotPath(name)) ?? 0);
-      survey.hasOldWriter = formats.some((format) => format < MARK_FORMAT);
+      const formatOf = (name: string) => survey.formatsByPath.get(snapshotPath(name)) ?? 0;
+      survey.stopsOldRelease = survey.affectedByPath.size > 0 && mustStopOldRelease(catalog, formatOf);
       const { keys, versions } = survey.found;
       survey.scope = {
         keys: keys.count,
         saved_versions: versions.count,
         in_newest_state: versions.count > 0 ? await countInNewestStates(files, options) : 0,
-        clusters: newestByCluster.size,
+        clusters: new Set(catalog.filter(hasGeneratedName).map(({ cluster }) => cluster)).size,
       };
     } catch (error) {
       if (!hasCode(error, "CORRUPT")) throw error;
