@@ -17,6 +17,9 @@ export const FORMAT_MARKER = `${SNAPSHOTS}continuous${EXTENSION}`;
 /** Does the same for blob lists, which releases before 0.7 don't know. */
 export const BLOBS_MARKER = `${SNAPSHOTS}blobs${EXTENSION}`;
 
+/** No snapshot either. See `erasing/old-release.ts`. */
+export const STOP_MARKER = `${SNAPSHOTS}9999-12-31T23-59-59.999Z${EXTENSION}`;
+
 export interface BucketTotals {
   readonly bucket: string;
   readonly files: number;
@@ -85,7 +88,7 @@ export interface Header {
 export async function listSnapshots(target: Target): Promise<string[]> {
   const names: string[] = [];
   for await (const path of target.list(SNAPSHOTS)) {
-    const isMarker = path === FORMAT_MARKER || path === BLOBS_MARKER;
+    const isMarker = path === FORMAT_MARKER || path === BLOBS_MARKER || path === STOP_MARKER;
     if (path.endsWith(EXTENSION) && !isMarker) names.push(path.slice(SNAPSHOTS.length, -EXTENSION.length));
   }
   const isTime = (name: string) => Number.isFinite(snapshotMs(name));

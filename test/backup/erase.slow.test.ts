@@ -1,8 +1,15 @@
 import { readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { PutBucketVersioningCommand } from "@aws-sdk/client-s3";
+import {
+  CompleteMultipartUploadCommand,
+  CreateMultipartUploadCommand,
+  PutBucketVersioningCommand,
+  UploadPartCommand,
+} from "@aws-sdk/client-s3";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
-import { readCatalog } from "../../src/backup/snapshots/catalog.ts";
+import { readLines, writeLines } from "../../src/backup/line-file.ts";
+import { snapshotName, snapshotPath } from "../../src/backup/snapshot.ts";
+import { hasGeneratedName, readCatalog } from "../../src/backup/snapshots/catalog.ts";
 import type { Target } from "../../src/backup/target.ts";
 import { EncryptedMemoryTarget } from "../support/backup/encrypted-memory-target.ts";
 import { BackedUpSite, holds } from "../support/backup/erasing.ts";
@@ -31,11 +38,15 @@ async function saveSecrets(target: Target): Promise<number> {
   return beforeDeletionMs;
 }
 
-async function enableVersioning(): Promise<void> {
+function s3Client() {
   const credentials = { accessKeyId: "boss", secretAccessKey: "secret-of-boss" };
-  const command = new PutBucketVersioningCommand({ Bucket: "docs", VersioningConfiguration: { Status: "Enabled" } });
   const systemClockOffset = server.calendar.nowMs - Date.now();
-  await s3ClientFor(server.site.s3Url, { credentials, systemClockOffset }).send(command);
+  return s3ClientFor(server.site.s3Url, { credentials, systemClockOffset });
+}
+
+async function enableVersioning(): Promise<void> {
+  const command = new PutBucketVersioningCommand({ Bucket: "docs", VersioningConfiguration: { Status: "Enabled" } });
+  await s3Client().send(command);
 }
 
 test("erases a key from snapshots and change files, which then restore the rest", async () => {
@@ -105,6 +116,66 @@ test("keeps the bytes that another key or a blob has too, and names these", asyn
   expect(await server.erase("docs/env")).toMatchObject({ contents: 1, shared_with: ["docs/copy", hash] });
   expect(await server.recover()).toEqual({ ...REST, "docs/copy": "first secret" });
   expect(await server.statusOf(hash)).toBe(200);
+});
+
+test("names a multipart upload whose only part has the bytes of a blob", async () => {
+  await saveSecrets(new MemoryTarget());
+  const hash = await server.store("one part");
+  const object = { Bucket: "docs", Key: "parts" };
+  const { UploadId } = await s3Client().send(new CreateMultipartUploadCommand(object));
+  const { ETag } = await s3Client().send(
+    new UploadPartCommand({ ...object, UploadId, PartNumber: 1, Body: "one part" }),
+  );
+  const MultipartUpload = { Parts: [{ PartNumber: 1, ETag }] };
+  await s3Client().send(new CompleteMultipartUploadCommand({ ...object, UploadId, MultipartUpload }));
+  await server.round();
+
+  expect(await server.erase(hash)).toMatchObject({ shared_with: ["docs/parts"], keys: 1, in_newest_state: 1 });
+});
+
+test("counts each key and version once, and those that the newest state has", async () => {
+  await saveSecrets(new MemoryTarget());
+  await server.site.backUp();
+  await server.site.put("docs/page", "a new page");
+  await server.round();
+  expect(await server.erase("docs/")).toMatchObject({ keys: 3, saved_versions: 5, in_newest_state: 2, clusters: 1 });
+});
+
+describe("in a target of version 0.10", () => {
+  const OLD_FORMAT = 4;
+  const BLOB = "a".repeat(40);
+
+  /** Writes a snapshot for each time, in this order. */
+  async function oldTarget(timesMs: readonly number[]): Promise<MemoryTarget> {
+    const target = new MemoryTarget();
+    server = await new BackedUpSite(target).start();
+    for (const [index, timeMs] of timesMs.entries()) {
+      const header = { format: OLD_FORMAT, number: index + 1, cluster: "old" };
+      await writeLines(target, snapshotPath(snapshotName(timeMs)), header, [{ kind: "blob", blob: BLOB }]);
+    }
+    return target;
+  }
+
+  test("leaves what that version takes for the newest snapshot, in a later format", async () => {
+    const target = await oldTarget([1_000, 2_000]);
+    await server.erase(`sha1:${BLOB}`);
+    const names = [...target.files.keys()].flatMap((path) => /^snapshots\/(.*)\.jsonl\.gz$/.exec(path)?.[1] ?? []);
+    const newest = names
+      .filter((name) => hasGeneratedName({ name }))
+      .sort()
+      .at(-1) as string;
+    await expect(readLines(target, snapshotPath(newest), OLD_FORMAT).next()).rejects.toMatchObject({
+      code: "BAD_ROOT",
+    });
+    expect(await readCatalog(target)).toHaveLength(2);
+  });
+
+  test("changes nothing if a wrong clock has dated a snapshot so that this would not stop it", async () => {
+    const target = await oldTarget([2_000, 1_000]);
+    const before = new Map(target.files);
+    await expect(server.erase(`sha1:${BLOB}`)).rejects.toThrow("version 0.10 would miss the erasure");
+    expect(target.files).toEqual(before);
+  });
 });
 
 test("a running backup saves again what the cluster still has", async () => {
