@@ -1,5 +1,5 @@
 # Node.js comes from the base image. npm ci installs no second one, because deploy/node is not copied.
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci
@@ -12,12 +12,12 @@ ARG CASK_COMMIT
 RUN npm run build && find dist -name '*.d.ts' -delete && chmod -R a+rX dist
 
 # Without development packages. --include replaces the list in .npmrc, which would win over --omit.
-FROM node:24-bookworm-slim AS modules
+FROM node:26-bookworm-slim AS modules
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --include=optional && npm cache clean --force
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 # Like MinIO, cask trusts the certificate authorities in /etc/ssl/certs.
 ENV NODE_ENV=production NODE_USE_SYSTEM_CA=1
 # Health checks use curl and wget. Scripts written for MinIO's images expect sh to be bash.

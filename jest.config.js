@@ -19,9 +19,11 @@ export default {
   setupFilesAfterEnv: ["<rootDir>/test/support/equal-buffers.ts"],
   testTimeout: 60_000,
   maxWorkers: 2,
-  transformIgnorePatterns: ["/node_modules/(?!@noble/|@exodus/|envalid/|client-zip/|jose/)"],
+  transformIgnorePatterns: [
+    "/node_modules/(?!@noble/|@exodus/|envalid/|client-zip/|jose/|commander/|fast-check/|pure-rand/)",
+  ],
   transform: {
-    "^.+\\.ts$|/(@noble|@exodus|envalid|client-zip|jose)/.+\\.js$": [
+    "^.+\\.ts$|/(@noble|@exodus|envalid|client-zip|jose|commander|fast-check|pure-rand)/.+\\.js$": [
       "@swc/jest",
       { jsc: { parser: { syntax: "typescript" }, target: "es2023" }, module: { type: "commonjs" } },
     ],

@@ -51,7 +51,7 @@ function inAscii(source) {
 }
 
 /**
- * Imports the output of tsc, because not every supported Node.js runs TypeScript.
+ * Imports the output of tsc, which finds the bundles beside it.
  * @param {string} path
  */
 function importBuilt(path) {
@@ -97,7 +97,7 @@ const { metafile } = await build({
   outExtension: { ".js": ".cjs" },
   bundle: true,
   platform: "node",
-  target: "node22.16",
+  target: "node26",
   external: EXTERNAL,
   // Of this form of the package, only the algorithms in use are bundled.
   alias: { "hash-wasm": "hash-wasm/dist/index.esm.js" },

@@ -10,13 +10,6 @@ if [ ! -x node_modules/.bin/jest ]; then
 fi
 sh deploy/link-node.sh
 
-# cask itself runs on Node.js 22, but the tests start threads and programs from their TypeScript source.
-if ! node -e 'process.exit(parseInt(process.versions.node) < 24 ? 1 : 0)'; then
-  echo "The tests need Node.js 24 or newer, and node_modules/.bin/node is $(node --version)." >&2
-  echo "Run npm ci again. If it brings none that runs on this system, install one yourself first." >&2
-  exit 1
-fi
-
 slow='[.]slow[.]'
 
 # The simulator makes many short-lived objects. With a large heap, V8 collects them less often.

@@ -19,6 +19,7 @@ describe("the rules detect", () => {
     ["a limiter with a copy of a setting", "const rate = new RateLimit(config.CASK_SCRUB_RATE, clock);"],
     ["a comment beyond the formatter's width", `// ${"word ".repeat(30)}`],
     ["default exports", "export default 1;"],
+    ["a property that nobody waits for", "  fc.assert(property);"],
     ["any", "function f(a: any) {}"],
     ["a caught error without a name", "try { a(); } catch { b(); }"],
     ["left-over debugging code", "const a = 1; const TODO = 2;"],

@@ -48,7 +48,7 @@ export class ListFilter {
     if (this.isAll) return all(query);
     const { prefix = "", delimiter = "" } = query;
     const isVisible = (name: string) => isBelow("", name) || this.publicPrefixes.some((each) => name.startsWith(each));
-    for (let rest = query; ; ) {
+    for (let rest = query; ;) {
       const page = await this.listBelowPrefixes(all, rest);
       const files = page.files.filter(({ name }) => isVisible(name));
       const folders = page.folders.filter(isVisible);

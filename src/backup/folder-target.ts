@@ -133,7 +133,7 @@ export class FolderTarget implements Target {
   private async *read(file: FileHandle): AsyncGenerator<Uint8Array> {
     try {
       const { size } = await file.stat();
-      for (let position = 0; position < size; ) {
+      for (let position = 0; position < size;) {
         const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(Math.min(READ_BYTES, size - position)));
         if (bytesRead === 0) return;
         position += bytesRead;

@@ -37,7 +37,7 @@ export class S3Versions implements FormerVersions {
   async *list(folder: string): AsyncGenerator<FormerVersion> {
     const { prefix } = this.options;
     try {
-      for (let start: PageStart | null = {}; start !== null; ) {
+      for (let start: PageStart | null = {}; start !== null;) {
         const { versions, next } = await this.page(prefix + folder, start);
         for (const { Key: name = "", VersionId: id, IsLatest: isLatest } of versions) {
           if (isLatest === false && id !== undefined) yield { path: name.slice(prefix.length), id };

@@ -43,7 +43,7 @@ export async function* keyPages(
     else if (rebuilding.includes(uuid)) silent.set(baseUrl, "it is being rebuilt");
   }
   const asked = new Set(view.nodes.filter(({ live }) => live));
-  for (let from: Key | undefined = first; from !== undefined; ) {
+  for (let from: Key | undefined = first; from !== undefined;) {
     const range: KeyRange = { from, to: undefined };
     const asks = [...asked].map(async (node) => {
       try {

@@ -223,7 +223,7 @@ export async function runExport(
   for (const [name, flag, why] of NOT_FOR_EXPORTS)
     if (options[name]) throw new CaskError("BAD_REQUEST", `${flag} is not for --to, which ${why}`);
   if (/^$|^\w+:\/\//.test(to)) throw new CaskError("BAD_REQUEST", `--to ${to}: expected a folder`);
-  // It loads SQLite, about which Node.js 22 prints a warning.
+  // It loads SQLite, which the other commands do not need.
   const { exportSnapshot } = await import("../backup/exporting/export.ts");
   const onEscaped = (object: string, path: string) =>
     terminal.result({ object, path }, `escaped ${JSON.stringify(object)} as ${JSON.stringify(path)}`);

@@ -177,7 +177,7 @@ async function* deletedFiles(
   { bucket, prefix, wanted }: { bucket: string; prefix: string; wanted: ReadonlySet<string> | undefined },
 ): AsyncGenerator<Item> {
   const onSearched = terminal.searchProgress("deleted objects");
-  for (let after: string | null = ""; after !== null; ) {
+  for (let after: string | null = ""; after !== null;) {
     const query: URLSearchParams = new URLSearchParams({ deleted: "", prefix, after });
     const path = `${pathTo("bucket", encodeURIComponent(bucket))}?${query}`;
     const page = await requests.json<{ files: Item[]; next: string | null }>(path);

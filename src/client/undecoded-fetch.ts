@@ -12,7 +12,7 @@ export async function undecodedFetch(url: string, init: RequestInit): Promise<Re
   await response.body?.cancel().catch(() => undefined); // it has failed already if the header is wrong
 
   const { request } = await import("undici"); // on demand, because few objects need it
-  const raw = await request(url, { headers: Object.fromEntries(headers), signal: init.signal });
+  const raw = await request(url, { headers: Object.fromEntries(headers), signal: init.signal ?? null });
   const fields = Object.entries(raw.headers).map(([name, value = ""]) => [name, String(value)]);
   return new Response(Readable.toWeb(raw.body) as ReadableStream<Uint8Array>, {
     status: raw.statusCode,

@@ -26,7 +26,7 @@ async function* partsOf(source: Source): AsyncGenerator<Uint8Array> {
   let filled = 0;
   let total = 0;
   for await (const chunk of chunksOf(source)) {
-    for (let rest = chunk; rest.length > 0; ) {
+    for (let rest = chunk; rest.length > 0;) {
       if (filled === buffer.length) {
         yield buffer;
         total += filled;
@@ -65,7 +65,7 @@ export async function uploadInParts<T>(
     ...(signal && { signal }),
   };
   const add = async (bytes: Uint8Array) => {
-    for (let rest = bytes; rest.length > 0; ) {
+    for (let rest = bytes; rest.length > 0;) {
       checkPartCount(count + 1);
       const part = rest.subarray(0, maxBytes);
       try {

@@ -26,12 +26,12 @@ function distinct(certificates: readonly string[]): string[] {
 
 /**
  * Makes these authorities the default of this process, so that no client, not even one inside a library, needs an
- * option. Node.js can do that from 22.19 and 24.5 on. For the versions before, connections to nodes and webhooks also
- * get the list.
+ * option. Connections to nodes and webhooks also get the list, because a node inside another program must leave that
+ * program's default alone.
  */
 export function trustEverywhere(authorities: readonly string[]): void {
   if (isDeepStrictEqual(authorities, applied)) return;
-  process.getBuiltinModule("node:tls").setDefaultCACertificates?.(authorities);
+  process.getBuiltinModule("node:tls").setDefaultCACertificates(authorities);
   applied = authorities;
 }
 

@@ -22,7 +22,7 @@ export class ByteReader {
   /** Returns the next bytes without copying them. */
   async takeParts(length: number): Promise<Uint8Array[]> {
     const parts: Uint8Array[] = [];
-    for (let missing = length; missing > 0; ) {
+    for (let missing = length; missing > 0;) {
       if (this.unread.length === 0 && !(await this.hasMore())) throw this.endedEarly();
       const part = this.unread.subarray(0, missing);
       this.unread = this.unread.subarray(part.length);

@@ -1,5 +1,5 @@
-/** SQLite needs no flag from this version on. */
-const OLDEST_NODE = [22, 16] as const;
+/** As `engines` in package.json, about which npm only warns. */
+const OLDEST_NODE = [26, 10] as const;
 
 const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
 if (major < OLDEST_NODE[0] || (major === OLDEST_NODE[0] && minor < OLDEST_NODE[1])) {

@@ -5,16 +5,7 @@
 
 /** `bytes` stands for strings too, because Go's encoders use both formats for either. */
 type TokenType =
-  | "nil"
-  | "boolean"
-  | "unsigned"
-  | "signed"
-  | "float"
-  | "bytes"
-  | "extension"
-  | "array"
-  | "map"
-  | "invalid";
+  "nil" | "boolean" | "unsigned" | "signed" | "float" | "bytes" | "extension" | "array" | "map" | "invalid";
 
 /** A scalar value, or the head of an array or a map. */
 export interface Token {

@@ -5,14 +5,6 @@ import { existsSync, readdirSync } from "node:fs";
 const BTRFS_MAGIC = 0x9123683e;
 const SYSFS = "/sys/fs/btrfs";
 
-/**
- * The unit of the block counts. On FUSE, `bsize` may be a far larger transfer size, but older Node.js reports only
- * that.
- */
-export function blockBytesOf({ bsize, frsize }: { readonly bsize: number; readonly frsize?: number }): number {
-  return frsize || bsize;
-}
-
 export function isBtrfs({ type }: { readonly type: number }): boolean {
   return type === BTRFS_MAGIC;
 }

@@ -99,7 +99,7 @@ async function readSource({ source }: Run, bucket: CopiedBucket, pair: ListingPa
 
 /** Resolves with whether the bucket has a policy in cask. */
 async function readCask({ cask }: Run, bucket: CopiedBucket, pair: ListingPair): Promise<boolean> {
-  for (let from = ""; ; ) {
+  for (let from = ""; ;) {
     const { objects, next, hasPolicy } = await cask.ask({ action: "listCurrent", bucket: bucket.name, from });
     for (const object of objects) pair.addOfCask(object);
     if (next === null) return hasPolicy;

@@ -57,7 +57,7 @@ export class ObjectImport {
 
   private async *comparedObjects(): AsyncGenerator<ComparedObject> {
     const batches = this.comparedBatches();
-    for (let batch = await batches.next(); !batch.done; ) {
+    for (let batch = await batches.next(); !batch.done;) {
       // The next batch is fetched meanwhile, so that transfers don't wait for the listing.
       const next = batches.next();
       next.catch(() => undefined); // it is thrown in its turn

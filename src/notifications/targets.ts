@@ -112,6 +112,7 @@ export class Targets {
     const pool = new (undici().Pool)(origin, {
       connections: CONNECTIONS_MAX_COUNT,
       maxResponseSize: ANSWER_MAX_BYTES,
+      allowH2: false,
       connect,
     });
     const basic =
@@ -161,6 +162,7 @@ function statusOf(
       onResponseStart(_controller, status) {
         if (status >= 200) resolve(status);
       },
+      onResponseData: () => undefined,
       onResponseEnd: () => cancel?.(),
       onResponseError(_controller, error) {
         cancel?.();

@@ -30,7 +30,7 @@ export function encodeBatch(items: readonly BatchItem[]): Buffer {
 /** The bytes are views of the body. Throws BAD_REQUEST. */
 export function decodeBatch(body: Buffer): BatchItem[] {
   const items: BatchItem[] = [];
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     if (items.length === BATCH_MAX_COUNT) throw malformed(`more than ${BATCH_MAX_COUNT} blobs`);
     if (at + HEAD_BYTES > body.length) throw malformed("it ends within the header of a blob");
     const size = body.readUInt32LE(at + KEY_BYTES);

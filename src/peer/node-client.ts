@@ -23,8 +23,11 @@ const undici = late<typeof import("undici")>("undici");
 /** The response to a heartbeat, which lists all members. */
 export const HEARTBEAT_ANSWER_MAX_BYTES = 512 * KIB;
 
-/** Options for undici, whose timeouts `IdleTimeout` replaces. */
-export const WITHOUT_TIMEOUTS = { headersTimeout: 0, bodyTimeout: 0 } as const;
+/**
+ * `IdleTimeout` replaces the timeouts of undici. A pool that may use HTTP/2 holds all requests back until its first
+ * connection has shown the protocol.
+ */
+export const POOL_OPTIONS = { headersTimeout: 0, bodyTimeout: 0, allowH2: false } as const;
 
 /** Another process uses this node's UUID. `nodeInfo`: that process, if known. */
 export class UuidConflict extends Error {
@@ -122,7 +125,7 @@ export class NodeClient {
     const usual = trustingConnector({ authorities: this.authorities, timeoutMs: PEER_CONNECT_TIMEOUT_MS });
     const challenger = { ...this.trust, baseUrl, clock: this.clock };
     const connect = requiringProof(preferringDriveSockets(this.driveSockets, usual), challenger);
-    const pool = new (undici().Pool)(new URL(baseUrl).origin, { ...WITHOUT_TIMEOUTS, connections: 4, connect });
+    const pool = new (undici().Pool)(new URL(baseUrl).origin, { ...POOL_OPTIONS, connections: 4, connect });
     this.pools.set(baseUrl, pool);
     return pool;
   }

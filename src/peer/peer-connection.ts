@@ -14,7 +14,7 @@ import {
 import { connectorOn } from "./connector.ts";
 import type { DriveSockets } from "./drive-sockets.ts";
 import { lenient } from "./lenient-clock.ts";
-import { tlsAdvice, WITHOUT_TIMEOUTS } from "./node-client.ts";
+import { POOL_OPTIONS, tlsAdvice } from "./node-client.ts";
 import type { BlobBody } from "./peer.ts";
 import { type PeerTrust, requiringProof } from "./proof.ts";
 import { HEADER } from "./protocol.ts";
@@ -121,7 +121,7 @@ export abstract class PeerConnection {
     const connect = connectorOn(this.timeouts, options.authorities, options.driveSockets);
     const { trust, baseUrl } = options;
     this.pool = new (undici().Pool)(url.origin, {
-      ...WITHOUT_TIMEOUTS,
+      ...POOL_OPTIONS,
       connections: 3 * PEER_REQUESTS_MAX_COUNT + PEER_DOWNLOADS_MAX_COUNT,
       connect: trust ? requiringProof(connect, { ...trust, baseUrl, clock: this.timeouts }) : connect,
       keepAliveTimeout: 30_000,

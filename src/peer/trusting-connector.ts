@@ -25,7 +25,8 @@ interface ParsedList {
 const PARSED = new WeakMap<object, ParsedList>();
 
 /**
- * Returns a connector for undici.
+ * Returns a connector for undici. It offers only HTTP/1.1, because the limits of the pools and the proof of the cluster
+ * secret count on one request at a time for each connection.
  *
  * Given the option `ca`, Node.js parses every authority again for each connection. The list includes those of the
  * system, so that takes tens of milliseconds on the main thread and over a megabyte, and a burst of new connections
@@ -41,7 +42,7 @@ export function trustingConnector(options: TrustOptions): buildConnector.connect
       authorities && address.protocol === "https:" ? contextOf(authorities, clientCertificate) : undefined;
     if (!current || current.context !== context) {
       const tls = context ? { secureContext: context } : clientCertificate;
-      current = { context, connect: undici().buildConnector({ ...tls, timeout: timeoutMs }) };
+      current = { context, connect: undici().buildConnector({ ...tls, timeout: timeoutMs, allowH2: false }) };
     }
     return current.connect(address, callback);
   };

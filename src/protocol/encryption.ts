@@ -13,7 +13,4 @@ export interface EncryptionProgress {
 
 /** One line of `POST /encryption/`. The last one has `done` or `error`. */
 export type EncryptionLine =
-  | EncryptionProgress
-  | { readonly problem: string }
-  | { readonly done: true }
-  | { readonly error: string };
+  EncryptionProgress | { readonly problem: string } | { readonly done: true } | { readonly error: string };

@@ -45,8 +45,4 @@ export interface UsageSummary {
 
 /** `counting` is sent every second, because clients give up on a silent node. It has the bucket. */
 export type UsageLine =
-  | PlaceUsage
-  | UsageSummary
-  | { readonly counting: string }
-  | { readonly done: true }
-  | { readonly error: string };
+  PlaceUsage | UsageSummary | { readonly counting: string } | { readonly done: true } | { readonly error: string };

@@ -103,7 +103,7 @@ export class BlockFingerprints {
   }
 
   add(bytes: Uint8Array): void {
-    for (let taken = 0; taken < bytes.length && this.at < this.sizeBytes; ) {
+    for (let taken = 0; taken < bytes.length && this.at < this.sizeBytes;) {
       const { index, end } = blockAt(this.at, this.sizeBytes, this.blockBytes);
       const part = bytes.subarray(taken, taken + end - this.at);
       this.under ??= new Fingerprinter();

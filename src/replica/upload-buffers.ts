@@ -57,7 +57,7 @@ export async function* inBuffers(
   let writer = null as BufferWriter | null;
   /** Yields each buffer that becomes full, and the rest of `piece` if no other is free. */
   function* collect(piece: Uint8Array): Generator<Uint8Array> {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       writer ??= pool.take();
       if (!writer) return yield piece.subarray(at);
       const part = piece.subarray(at, at + writer.freeBytes);

@@ -104,7 +104,7 @@ export async function restoreInParts(
   const id = await multipart.begin(file, undefined, how);
   const parts: ChosenPart[] = [];
   try {
-    for (let start = 0; start < sizeBytes; ) {
+    for (let start = 0; start < sizeBytes;) {
       const partBytes = (isEncrypted && details.parts[parts.length]?.sizeBytes) || maxUploadBytes;
       const number = parts.length + 1;
       const range = { start, end: Math.min(sizeBytes, start + partBytes) - 1 };

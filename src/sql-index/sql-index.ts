@@ -153,7 +153,7 @@ export class SqlIndex {
   private async removeNodes(signal: AbortSignal): Promise<void> {
     const nodes = await this.thread.call(signal, "nodes");
     for (const node of nodes.filter(this.options.isRemoved)) {
-      for (let after: string | null = ""; after !== null; ) {
+      for (let after: string | null = ""; after !== null;) {
         after = await this.thread.call(signal, "removeNode", node, after);
         await this.options.yieldTo(signal);
       }

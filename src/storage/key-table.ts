@@ -149,7 +149,7 @@ export class KeyTable implements KeySet {
    * that are added or removed meanwhile may be missing. Each batch takes little time, and may be empty.
    */
   *select<T>({ from, to }: KeyRange, pick: (bytes: Buffer, at: number) => T | undefined): Generator<T[]> {
-    for (let next: Key | undefined = from; next !== undefined; ) {
+    for (let next: Key | undefined = from; next !== undefined;) {
       const picked: T[] = [];
       next = this.walk({ from: next, to }, LIST_BATCH_COUNT, (bytes, at) => {
         const item = pick(bytes, at);

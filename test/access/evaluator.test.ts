@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Access } from "../../src/access/access.ts";
 import { questionOf } from "../../src/access/route-questions.ts";
 import type { AccessKey } from "../../src/core/access-key.ts";
@@ -86,12 +86,23 @@ const CLUSTER = fc.record({
   bucketAcl: oneOf("private", "private", "public-read"),
 });
 
-test("100,000 requests get the answer of version 0.3, except for one correction", () => {
+type ValueOf<Generator> = Generator extends fc.Arbitrary<infer Value> ? Value : never;
+
+test("100,000 requests get the answer of version 0.3, except for one correction", async () => {
   const request = fc.tuple(oneOf(...KINDS), BUCKET, NAME, fc.nat(5), oneOf(undefined, "private", "public-read"));
-  const requests = fc.sample(request, { seed: 1, numRuns: 5_000, unbiased: true });
+  const requests = await fc.sample<ValueOf<typeof request>>(request, {
+    seed: 1,
+    numRuns: 5_000,
+    plugins: [fc.unbiased()],
+  });
   const differing: unknown[] = [];
   const counts = { true: 0, false: 0 };
-  for (const [i, cluster] of fc.sample(CLUSTER, { seed: 2, numRuns: 500, unbiased: true }).entries()) {
+  const clusters = await fc.sample<ValueOf<typeof CLUSTER>>(CLUSTER, {
+    seed: 2,
+    numRuns: 500,
+    plugins: [fc.unbiased()],
+  });
+  for (const [i, cluster] of clusters.entries()) {
     const { own, open, folder, bucketAcl } = cluster;
     const app = { ...own, name: "app", secret: "s" };
     const anonymous = open && { ...open, name: "anonymous", secret: "" };
@@ -128,7 +139,7 @@ test("100,000 requests get the answer of version 0.3, except for one correction"
   expect(Math.min(counts.true, counts.false) > 10_000).toBe(true);
 });
 
-test("no session exceeds its parent or its policy, and a Deny also covers versions", () => {
+test("no session exceeds its parent or its policy, and a Deny also covers versions", async () => {
   const statement = fc
     .tuple(
       oneOf(allow, allow, deny),
@@ -153,7 +164,7 @@ test("no session exceeds its parent or its policy, and a Deny also covers versio
       );
     });
   });
-  fc.assert(property, { seed: 3, numRuns: 500 });
+  await fc.assert(property, { seed: 3, numRuns: 500 });
 });
 
 test("each operation and each route for clients names an action", () => {

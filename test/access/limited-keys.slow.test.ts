@@ -197,14 +197,14 @@ describe("a key for prefixes", () => {
     for (const limit of [1, 2, 3, 9]) {
       const ofHttp: string[] = [];
       const ofS3: string[] = [];
-      for (let after: string | null = ""; after !== null; ) {
-        const line = `GET /files/docs/?${query}&limit=${limit}&after=${encodeURIComponent(after)}`;
+      for (let after: string | null = ""; after !== null;) {
+        const line: string = `GET /files/docs/?${query}&limit=${limit}&after=${encodeURIComponent(after)}`;
         const { files, folders, next } = JSON.parse((await http("part", line)).body);
         expect(files.length + folders.length).toBeLessThanOrEqual(limit);
         ofHttp.push(...files.map(({ name }: { name: string }) => name), ...folders);
         after = next;
       }
-      for (let token: string | undefined = ""; token !== undefined; ) {
+      for (let token: string | undefined = ""; token !== undefined;) {
         const more: string = token && `&continuation-token=${token}`;
         const { body } = await s3("part", `GET /docs?list-type=2&${query}&max-keys=${limit}${more}`);
         ofS3.push(...textsIn(body, "Key"), ...textsIn(body, "Prefix").slice(1));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ExportDatabase } from "../../src/backup/exporting/export-database.ts";
 import { ExportPaths } from "../../src/backup/exporting/paths.ts";
 
@@ -20,7 +20,7 @@ test("a folder keeps its name beside an object, and an escaped name keeps its ex
   expect(pathsOf(["a.txt", "a.txt/b"])).toEqual([expect.stringMatching(/^docs\/a~cask-\w{32}\.txt$/), "docs/a.txt/b"]);
 });
 
-test("each key gets a valid path of its own, even beside keys that imitate escapes", () => {
+test("each key gets a valid path of its own, even beside keys that imitate escapes", async () => {
   const awkward = [
     "",
     ".",
@@ -60,5 +60,5 @@ test("each key gets a valid path of its own, even beside keys that imitate escap
         .filter((each) => invalid.test(each) || Buffer.byteLength(each) > 255),
     ).toEqual([]);
   });
-  fc.assert(property, { seed: 74, numRuns: 200 });
+  await fc.assert(property, { seed: 74, numRuns: 200 });
 });

@@ -222,7 +222,7 @@ describe("with a file and a blob", () => {
       code: "PRECONDITION_FAILED",
     });
     expect(clock.jumpedMs).toBe(902_000);
-    expect(onNote.mock.calls).toEqual([[expect.stringContaining("waiting, because a removal")]]);
+    expect(onNote.mock.calls).toEqual([[expect.stringContaining("waiting, because an erasure or a removal")]]);
   });
 
   test("a damaged or unknown snapshot is reported", async () => {

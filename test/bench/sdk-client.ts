@@ -9,7 +9,7 @@ export const MIXED_STEPS =
 /** Compiles sdk-client.go in the folder `home`, and returns the path of the program. */
 export function buildClient(home: string): string {
   copyFileSync(join(import.meta.dirname, "sdk-client.go"), join(home, "main.go"));
-  writeFileSync(join(home, "go.mod"), "module client\ngo 1.25\nrequire github.com/minio/minio-go/v7 v7.4.1\n");
+  writeFileSync(join(home, "go.mod"), "module client\ngo 1.27\nrequire github.com/minio/minio-go/v7 v7.4.1\n");
   execFileSync("go", ["build", "-mod=mod", "-buildvcs=false", "-o", "client", "."], { cwd: home });
   return join(home, "client");
 }

@@ -58,7 +58,7 @@ function cluster({ count = 1_000, objectShare = 0.5, seed = 1 }, view: Partial<V
 
 async function listAll(listing: BlobListing, limit = 1_000): Promise<ListedBlob[]> {
   const all: ListedBlob[] = [];
-  for (let after: Key | undefined | null; after !== null; ) {
+  for (let after: Key | undefined | null; after !== null;) {
     const page = await listing.page(after, limit, signal);
     expect(page.blobs.length).toBeLessThanOrEqual(limit);
     all.push(...page.blobs);

@@ -13,9 +13,9 @@ import {
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { parseArgs } from "node:util";
-import { type Node, type SourceFile, SyntaxKind } from "typescript/unstable/ast";
-import * as is from "typescript/unstable/ast/is";
-import { API } from "typescript/unstable/sync";
+import { type Node, type SourceFile, SyntaxKind } from "typescript/ast";
+import * as is from "typescript/ast/is";
+import { API } from "typescript/sync";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import type { ReachedLines } from "../support/reached-lines.ts";
 
@@ -261,7 +261,8 @@ function unnoticedByAll(tests: readonly ReachedLines[], mistakes: readonly Mista
 /** Returns `--count` random mistakes that the type checker accepts. */
 function drawMistakes(): Mistake[] {
   const config = path.join(folder, "tsconfig.build.json");
-  const { program } = api.updateSnapshot({ openProjects: [config] }).getProject(config)!;
+  const original = api.createSnapshot({ openProjects: [config] });
+  const { program } = original.getConfiguredProject(config)!;
   const files = program.getSourceFileNames().filter((name) => name.startsWith(path.join(folder, values.folder)));
   for (const file of files) originals.set(file, readFileSync(file, "utf8"));
   const candidates = files.toSorted().flatMap((file) => mistakesIn(file, program.getSourceFile(file)!));
@@ -270,12 +271,13 @@ function drawMistakes(): Mistake[] {
   while (drawn.length < Number(values.count) && candidates.length > 0) {
     const [mistake] = candidates.splice(Math.floor(random.next() * candidates.length), 1) as [Mistake];
     const { file } = mistake;
-    const update = () => api.updateSnapshot({ fileChanges: { changed: [file] } });
     const errors = withMistakes([mistake], () => {
-      const changed = update().getProject(config)!.program;
-      return changed.getSyntacticDiagnostics(file).length + changed.getSemanticDiagnostics(file).length;
+      const snapshot = original.update({ fileNotifications: { changed: [file] }, ensurePrograms: true });
+      const changed = snapshot.getConfiguredProject(config)!.program;
+      const count = changed.getSyntacticDiagnostics(file).length + changed.getSemanticDiagnostics(file).length;
+      snapshot.dispose();
+      return count;
     });
-    update();
     if (errors === 0) drawn.push(mistake);
   }
   return drawn;

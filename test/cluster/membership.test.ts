@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type KnownMember, type MemberState, Membership } from "../../src/cluster/membership.ts";
 import { MEMBERS_MAX_COUNT } from "../../src/core/limits.ts";
 import type { NodeInfo } from "../../src/peer/protocol.ts";
@@ -96,12 +96,12 @@ test("increases its version only when something in the view changes", () => {
   expect(grows(moved, "suspect")).toBe(true);
 });
 
-test("reports changes without gaps: each starts from the state in which the previous one ended", () => {
+test("reports changes without gaps: each starts from the state in which the previous one ended", async () => {
   const event = fc.record({
     uuid: fc.constantFrom("a", "b"),
     state: fc.constantFrom<MemberState>("alive", "suspect", "dead", "left"),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 60 }), (events) => {
       const members = empty();
       const states = new Map<string, string>();

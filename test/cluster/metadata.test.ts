@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeMetadata, parseMetadata } from "../../src/cluster/metadata.ts";
 import { GOSSIP_METADATA_REST_BYTES } from "../../src/config/rules.ts";
 import { nodeInfoOf } from "../support/gossip/node-infos.ts";
@@ -50,8 +50,8 @@ test.each([
   expect(parseMetadata(Buffer.from(text))).toBeNull();
 });
 
-test("decodes or rejects any bytes without throwing", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 600 }), (bytes) => parseMetadata(bytes) !== undefined));
+test("decodes or rejects any bytes without throwing", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 600 }), (bytes) => parseMetadata(bytes) !== undefined));
 });
 
 describe("the limit of 512 bytes", () => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readEnvFile } from "../../src/config/env-file.ts";
 
 const KEYS = "boss:secret-of-boss:admin";
@@ -76,7 +76,7 @@ test.each(["CASK_PORT=1 # or CASK_PORT=2", "CASK_PORT=2\nCASK_PORT=1"])("takes t
   expect(envOf(content)["CASK_PORT"]).toBe("1");
 });
 
-test("a password of any characters is read whole, or refused", () => {
+test("a password of any characters is read whole, or refused", async () => {
   const passwords = fc.string({ unit: fc.constantFrom(..."an r#$=:\\'\"`ü"), minLength: 1 });
   const isWholeOrRefused = (password: string, quote: string) => {
     // Without quotes of its own, the line would not mean this password.
@@ -92,5 +92,5 @@ test("a password of any characters is read whole, or refused", () => {
     }
     expect(env).toEqual({ CASK_BACKUP_PASSWORD: password, CASK_ACCESS_KEYS: KEYS });
   };
-  fc.assert(fc.property(passwords, fc.constantFrom("", "'", '"'), isWholeOrRefused), { seed: 1, numRuns: 3_000 });
+  await fc.assert(fc.property(passwords, fc.constantFrom("", "'", '"'), isWholeOrRefused), { seed: 1, numRuns: 3_000 });
 });

@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodingWarning, readSecretFile } from "../../src/config/text-file.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
@@ -25,11 +25,11 @@ function asStored(bytes: Uint8Array): string {
   return new TextDecoder(encoding).decode(bytes).replace(/\r\n?/g, "\n");
 }
 
-test("a file of any bytes gives the password with which existing backups are encrypted", () => {
+test("a file of any bytes gives the password with which existing backups are encrypted", async () => {
   const beginning = fc.constantFrom([], [0], [65, 0], [0xff, 0xfe], [0xfe, 0xff], [0xef, 0xbb, 0xbf]);
   const byte = fc.oneof(fc.nat(255), fc.constantFrom(0, 10, 13, 0xd8, 0xdc, 0xef, 0xbb, 0xbf, 0xfe, 0xff));
   const files = fc.tuple(beginning, fc.array(byte, { maxLength: 40 })).map((parts) => Uint8Array.from(parts.flat()));
-  fc.assert(
+  await fc.assert(
     fc.property(files, (bytes) => read(bytes) === asStored(bytes)),
     { seed: 1, numRuns: 3_000 },
   );

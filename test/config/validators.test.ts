@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readNeighbors } from "../../src/cluster/neighbor-address.ts";
 import { nearestName } from "../../src/config/nearest-name.ts";
 import { bytes, choice, flag, nodeId, period, rate, seconds, secret, url, whole } from "../../src/config/validators.ts";
@@ -96,9 +96,9 @@ test.each(BAD)("rejects %s and says what is expected", (_name, validator, text) 
   expect(() => read(validator, text)).toThrow(/^expected /);
 });
 
-test("accepts exactly the whole numbers within the limits", () => {
+test("accepts exactly the whole numbers within the limits", async () => {
   const validator = whole(3, 4096);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: -10, max: 10_000 }), (value) => {
       if (value >= 3 && value <= 4096) expect(read(validator, String(value))).toBe(value);
       else expect(() => read(validator, String(value))).toThrow("from 3 to 4096");

@@ -490,7 +490,7 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
 /** A listing that is aborted after every 97 keys and resumed from the last key. */
 async function resumed(backend: Backend): Promise<Key[]> {
   const all: Key[] = [];
-  for (let from: Key | undefined, more = true; more; ) {
+  for (let from: Key | undefined, more = true; more;) {
     more = false;
     let count = 0;
     for await (const key of backend.keys(from)) {

@@ -327,7 +327,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
       for (let limit = 1; limit < 9; limit++) {
         const files: string[] = [];
         const folders: string[] = [];
-        for (let from: string | null = ""; from !== null; ) {
+        for (let from: string | null = ""; from !== null;) {
           const page = names("", delimiter, from, limit);
           expect(page.files.length + page.folders.length).toBeLessThanOrEqual(limit);
           files.push(...page.files);

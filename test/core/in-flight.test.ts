@@ -1,7 +1,7 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InFlight } from "../../src/core/memory/in-flight.ts";
 
-test("holds the same items in the same order as a Set, also if an item is removed twice", () => {
+test("holds the same items in the same order as a Set, also if an item is removed twice", async () => {
   const steps = fc.array(fc.oneof(fc.constant("add" as const), fc.nat(8)), { maxLength: 60, size: "max" });
   const property = fc.property(steps, (steps) => {
     const inFlight = new InFlight<{ id: number }>();
@@ -18,5 +18,5 @@ test("holds the same items in the same order as a Set, also if an item is remove
       expect(inFlight.items().map(({ id }) => id)).toEqual([...model]);
     }
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Key, keyOfHex } from "../../src/core/key.ts";
 import {
   FIRST_KEY,
@@ -29,8 +29,8 @@ function digest(...some: Key[]) {
 }
 
 describe("splitRange", () => {
-  test("returns consecutive, non-empty parts that cover the range", () => {
-    fc.assert(
+  test("returns consecutive, non-empty parts that cover the range", async () => {
+    await fc.assert(
       fc.property(ranges, fc.integer({ min: 1, max: 40 }), (range, parts) => {
         const pieces = splitRange(range, parts);
         if (range.to !== undefined && range.from >= range.to) return expect(pieces).toEqual([]);
@@ -61,10 +61,10 @@ describe("splitRange", () => {
 });
 
 describe("rangesOf", () => {
-  test("puts each key into the ranges of exactly one preference list, the one that the ring gives it", () => {
+  test("puts each key into the ranges of exactly one preference list, the one that the ring gives it", async () => {
     const ring = new Ring(["a", "b", "c"].map((uuid) => ({ uuid, points: 5 })));
     const points = ring.segments().map((segment) => keyOfHex(segment.from));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(keys, fc.constantFrom(...points, FIRST_KEY, LAST_KEY)), (some) => {
         const of = ring.segments().filter(({ from, to }) => rangesOf(from, to).some((range) => isInRange(some, range)));
         expect(of.map((segment) => segment.order)).toEqual([ring.order(some)]);
@@ -84,8 +84,8 @@ test("keyAfter returns the next possible key, and nothing after the last one", (
 });
 
 describe("digests", () => {
-  test("depend on each key but not on their order", () => {
-    fc.assert(
+  test("depend on each key but not on their order", async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(keys, { minLength: 1, maxLength: 20 }), (some) => {
         expect(digest(...some.toReversed())).toEqual(digest(...some));
         expect(sameDigest(digest(...some), digest(...some.slice(1)))).toBe(false);

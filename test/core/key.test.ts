@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { digestKeys, readAccessKeys } from "../../src/core/access-key.ts";
 import { hexOf, isKey, KeyHasher, keyOfBytes, keyOfHex, parseKey } from "../../src/core/key.ts";
 
@@ -10,8 +10,8 @@ function isCanonical(text: string): boolean {
   return text.length === 45 && text.startsWith("sha1:") && [...text.slice(5)].every((char) => digits.includes(char));
 }
 
-test("parses the canonical spelling", () => {
-  fc.assert(
+test("parses the canonical spelling", async () => {
+  await fc.assert(
     fc.property(hexDigits, (hex) => {
       expect(parseKey(`sha1:${hex}`)).toBe(`sha1:${hex}`);
       expect(hexOf(keyOfHex(hex))).toBe(hex);
@@ -19,12 +19,12 @@ test("parses the canonical spelling", () => {
   );
 });
 
-test("parses nothing but the canonical spelling", () => {
+test("parses nothing but the canonical spelling", async () => {
   const almost = fc.tuple(hexDigits, fc.nat(44), fc.string({ unit: "binary", maxLength: 2 })).map(([hex, at, put]) => {
     const key = `sha1:${hex}`;
     return key.slice(0, at) + put + key.slice(at + 1);
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(almost, fc.string(), fc.string({ minLength: 45, maxLength: 45 })), (text) => {
       expect(isKey(text)).toBe(isCanonical(text));
       if (isCanonical(text)) expect(parseKey(text)).toBe(text);
@@ -50,8 +50,8 @@ test.each([
   expect(() => parseKey(text)).toThrow(expect.objectContaining({ code: "BAD_KEY" }));
 });
 
-test("computes the SHA-1 of the bytes, however they are split into chunks", () => {
-  fc.assert(
+test("computes the SHA-1 of the bytes, however they are split into chunks", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 200 })), (parts) => {
       const whole = Buffer.concat(parts);
       const hasher = new KeyHasher();

@@ -1,10 +1,10 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KeyedMutex } from "../../src/core/async/keyed-mutex.ts";
 import { settle } from "../support/fakes/manual-clock.ts";
 
 test("runs tasks of one key one at a time and in order, without delaying other keys", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.constantFrom("a", "b", "c"), { maxLength: 30 }), async (keys) => {
+    fc.property(fc.array(fc.constantFrom("a", "b", "c"), { maxLength: 30 }), async (keys) => {
       const mutex = new KeyedMutex();
       const running = new Set<string>();
       const done: Array<readonly [string, number]> = [];

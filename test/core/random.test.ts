@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SystemRandom } from "../../src/core/random.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 
@@ -9,8 +9,8 @@ function sequence(seed: number): unknown[] {
   return [...Array.from({ length: 20 }, () => random.next()), random.uuid(), random.hex(8)];
 }
 
-test("returns the same sequence for the same seed, and another one for another seed", () => {
-  fc.assert(
+test("returns the same sequence for the same seed, and another one for another seed", async () => {
+  await fc.assert(
     fc.property(fc.integer(), (seed) => {
       expect(sequence(seed)).toEqual(sequence(seed));
       expect(sequence(seed)).not.toEqual(sequence(seed + 1));

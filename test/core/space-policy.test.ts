@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   admitsReplica,
   ballastBytesOf,
@@ -27,15 +27,15 @@ const volumes = fc
     };
   });
 
-test("on every volume, the uses give way in the documented order", () => {
+test("on every volume, the uses give way in the documented order", async () => {
   const property = fc.property(volumes, (volume) => {
     const reserves = ORDER.map((use) => reserveFor(use, volume));
     expect(reserves).toEqual(reserves.toSorted((a, b) => b - a));
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
-test("no replica of any size lets rebalancing cost history, repair stop uploads, or a rescue fill the disk", () => {
+test("no replica of any size lets rebalancing cost history, repair stop uploads, or a rescue fill the disk", async () => {
   const property = fc.property(volumes, fc.nat(100), (volume, percent) => {
     const sizeBytes = (volume.freeBytes * percent) / 100;
     const after = { ...volume, freeBytes: volume.freeBytes - sizeBytes + 1 };
@@ -43,7 +43,7 @@ test("no replica of any size lets rebalancing cost history, repair stop uploads,
     if (admitsReplica("rescue", sizeBytes, volume)) expect(after.freeBytes).toBeGreaterThan(ballastBytesOf(volume));
     if (admitsReplica("repair", sizeBytes, volume)) expect(roomFor("upload", after)).toBeGreaterThan(0);
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
 test.each(["rebalance", "repair"] as const)("a volume takes no replica for %s that it would hand over", (purpose) => {
@@ -53,11 +53,11 @@ test.each(["rebalance", "repair"] as const)("a volume takes no replica for %s th
   expect(admitsReplica(purpose, spareBytes + 1, volume)).toBe(false);
 });
 
-test("a volume reports a shortage exactly if it refuses small replicas", () => {
+test("a volume reports a shortage exactly if it refuses small replicas", async () => {
   const property = fc.property(volumes, fc.constantFrom(...REPLICA_PURPOSES), (volume, purpose) => {
     expect(isShortOf(purpose, shortageOf(volume, undefined))).toBe(!admitsReplica(purpose, 0, volume));
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
 test("a shortage does not end with the first bytes that are freed", () => {

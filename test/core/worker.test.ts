@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type StepResult, Worker } from "../../src/core/async/worker.ts";
 import { WORKER_BACKOFF_MAX_MS, WORKER_BACKOFF_MIN_MS } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
@@ -119,7 +119,7 @@ test("treats a step that throws synchronously as a failed one", async () => {
 
 test("varies every wait randomly by up to a tenth", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.integer(), async (seed) => {
+    fc.property(fc.integer(), async (seed) => {
       const { clock, worker, timesMs } = scripted(["idle"], 1_000, new SeededRandom(seed));
       worker.start();
       await clock.advance(8_000);

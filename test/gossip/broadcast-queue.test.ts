@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BroadcastQueue } from "../../src/gossip/swim/broadcast-queue.ts";
 
 const room = { bytes: 100, overheadBytes: 2, maxCount: 255, sendsMax: 3 };
@@ -31,12 +31,12 @@ test("drops the most often sent broadcast when it is full", () => {
   expect(queue.size).toBe(2);
 });
 
-test("respects packet size, queue limit and number of transmissions in every sequence of calls", () => {
+test("respects packet size, queue limit and number of transmissions in every sequence of calls", async () => {
   const step = fc.oneof(
     fc.record({ about: fc.constantFrom("a", "b", "c", "d", "e", "f"), bytes: fc.integer({ min: 1, max: 60 }) }),
     fc.record({ room: fc.integer({ min: 0, max: 120 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const queue = new BroadcastQueue(4);
       const sends = new Map<Uint8Array, number>();

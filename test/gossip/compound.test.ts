@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { makeCompound, readCompound } from "../../src/gossip/wire/packet-codec.ts";
 import { hex, makeCompounds, VECTORS } from "../support/gossip/gossip-vectors.ts";
 
@@ -35,8 +35,8 @@ test("returns no message for no parts", () => {
   expect(makeCompounds([])).toEqual([]);
 });
 
-test("decodes what it encoded", () => {
-  fc.assert(
+test("decodes what it encoded", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 20 }), { maxLength: 600 }), (parts) => {
       const compounds = makeCompounds(parts).map((bytes) => readCompound(bytes.subarray(1)));
       expect(compounds.map(({ missingCount }) => missingCount)).toEqual(compounds.map(() => 0));

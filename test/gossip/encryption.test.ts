@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decrypt, deriveGossipKey, encrypt, Keyring } from "../../src/gossip/wire/encryption.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 
@@ -39,10 +39,10 @@ test("never reuses a nonce", () => {
   expect(new Set(nonces).size).toBe(1_000);
 });
 
-test("rejects a packet after any change", () => {
+test("rejects a packet after any change", async () => {
   const keyring = new Keyring([key(1), key(2, 16)]);
   const changes = fc.tuple(fc.uint8Array({ maxLength: 100 }), fc.uint8Array({ maxLength: 20 }), fc.nat(), fc.nat(7));
-  fc.assert(
+  await fc.assert(
     fc.property(changes, ([plain, additional, at, bit]) => {
       const sealed = encrypt(keyring, plain, additional, random);
       const open = () => decrypt(keyring, sealed, additional);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { addrOf, formatEndpoint, hostOf, sameEndpoint } from "../../src/gossip/wire/endpoint.ts";
 import { at } from "../support/gossip/swim-under-test.ts";
 
@@ -35,12 +35,12 @@ test("rejects a host of any other length", () => {
   for (const length of [0, 3, 5, 15, 17]) expect(hostOf(new Uint8Array(length))).toBe("");
 });
 
-test("decodes what it encoded", () => {
+test("decodes what it encoded", async () => {
   const addresses = fc.oneof(
     fc.uint8Array({ minLength: 4, maxLength: 4 }),
     fc.uint8Array({ minLength: 16, maxLength: 16 }),
   );
-  fc.assert(fc.property(addresses, (addr) => hostOf(addrOf(hostOf(addr)) ?? new Uint8Array()) === hostOf(addr)));
+  await fc.assert(fc.property(addresses, (addr) => hostOf(addrOf(hostOf(addr)) ?? new Uint8Array()) === hostOf(addr)));
 });
 
 test("shows each byte of an IPv6 address", () => {

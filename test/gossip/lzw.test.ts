@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { inflateLzw } from "../../src/gossip/codec/lzw-decoder.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { hex, VECTORS } from "../support/gossip/gossip-vectors.ts";
@@ -20,8 +20,8 @@ describe("the encoder and the decoder", () => {
     ["a few different symbols", symbols(3, 20_000)],
     ["all byte values", symbols(256, 20_000)],
     ["a single symbol", symbols(1, 20_000)],
-  ])("restore %s", (_name, bytes) => {
-    fc.assert(
+  ])("restore %s", async (_name, bytes) => {
+    await fc.assert(
       fc.property(bytes, (values) => {
         const plain = Buffer.from(values);
         expect(inflate(deflateLzw(plain)).equals(plain)).toBe(true);
@@ -76,8 +76,8 @@ describe("the decoder", () => {
     expect(() => inflate(hex(bytes))).toThrow(expect.objectContaining({ reason: "lzw" }));
   });
 
-  test("decodes or rejects any bytes", () => {
-    fc.assert(
+  test("decodes or rejects any bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 3_000 }), (bytes) => {
         try {
           inflate(bytes, 10_000);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readStruct, STRUCTS, type StructLayout } from "../../src/gossip/codec/structs.ts";
 import { decodeMessage, encodeMessage, encodeStreamMessage } from "../../src/gossip/wire/message-codec.ts";
 import type { PacketMessage, PushNodeState, PushPull } from "../../src/gossip/wire/messages.ts";
@@ -106,16 +106,18 @@ test.each([
   expect(read).toEqual(message);
 });
 
-test("decodes what it encoded", () => {
-  fc.assert(fc.property(packetMessages, (message) => expect(decodeMessage(encodeMessage(message))).toEqual(message)));
+test("decodes what it encoded", async () => {
+  await fc.assert(
+    fc.property(packetMessages, (message) => expect(decodeMessage(encodeMessage(message))).toEqual(message)),
+  );
 });
 
-test("rejects a message that is truncated anywhere", () => {
+test("rejects a message that is truncated anywhere", async () => {
   const cut = fc.tuple(
     packetMessages.filter(({ type }) => type !== "user"),
     fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(cut, ([message, at]) => {
       const bytes = encodeMessage(message);
       const rest = bytes.subarray(0, Math.floor(at * bytes.length));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Refused } from "../../src/gossip/codec/refused.ts";
 import { deriveGossipKey, Keyring } from "../../src/gossip/wire/encryption.ts";
 import { encodeMessage } from "../../src/gossip/wire/message-codec.ts";
@@ -61,9 +61,9 @@ test.each(VECTORS.packets.filter((vector) => !isSupported(vector)).map((vector) 
 const keyrings = fc.constantFrom(null, KEYRING, new Keyring([new Uint8Array(16)]));
 
 describe("an encoded packet", () => {
-  test("is decoded with any key and checksum, compressed or not", () => {
+  test("is decoded with any key and checksum, compressed or not", async () => {
     const messages = fc.array(packetMessages, { minLength: 1, maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(keyrings, fc.boolean(), fc.boolean(), messages, (keyring, crc, isCompressed, sent) => {
         const parts = sent.map(encodeMessage);
         const packet = encodePacket(keyring, isCompressed ? compressedParts(parts) : parts, { crc }, random);
@@ -76,8 +76,8 @@ describe("an encoded packet", () => {
     );
   });
 
-  test("is longer than the message by exactly the stated overhead", () => {
-    fc.assert(
+  test("is longer than the message by exactly the stated overhead", async () => {
+    await fc.assert(
       fc.property(keyrings, fc.integer({ min: 1, max: 255 }), (keyring, count) => {
         const parts = Array.from({ length: count }, () => encodeMessage(PING));
         const packet = encodePacket(keyring, parts, { crc: true }, random);
@@ -87,8 +87,8 @@ describe("an encoded packet", () => {
     );
   });
 
-  test("is rejected with another key", () => {
-    fc.assert(
+  test("is rejected with another key", async () => {
+    await fc.assert(
       fc.property(keyrings, keyrings, packetMessages, (from, to, message) => {
         const packet = sealed(from, [message]);
         if (to && to !== from)
@@ -97,8 +97,8 @@ describe("an encoded packet", () => {
     );
   });
 
-  test("is rejected if a single bit changed", () => {
-    fc.assert(
+  test("is rejected if a single bit changed", async () => {
+    await fc.assert(
       fc.property(packetMessages, fc.nat(), fc.nat(7), (message, at, bit) => {
         const packet = sealed(KEYRING, [message], true);
         const index = at % packet.length;

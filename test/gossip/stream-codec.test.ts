@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { deriveGossipKey, encrypt, Keyring } from "../../src/gossip/wire/encryption.ts";
 import { encodeStreamMessage } from "../../src/gossip/wire/message-codec.ts";
 import type { PushNodeState, PushPull, StreamMessage } from "../../src/gossip/wire/messages.ts";
@@ -74,8 +74,8 @@ describe("an encoded stream", () => {
   test.each([
     ["dialer" as const, dialerMessages],
     ["listener" as const, listenerMessages],
-  ])("of the %s is decoded with any key, in chunks of any size", (role, messages) => {
-    fc.assert(
+  ])("of the %s is decoded with any key, in chunks of any size", async (role, messages) => {
+    await fc.assert(
       fc.property(keyrings, messages, fc.integer({ min: 1, max: 500 }), (keyring, message, size) => {
         const bytes = encodeStream(keyring, message, random);
         expect(inPieces(new StreamReader(keyring, OTHER[role]), bytes, () => size)).toEqual([message]);
@@ -83,8 +83,8 @@ describe("an encoded stream", () => {
     );
   });
 
-  test("is rejected with another key", () => {
-    fc.assert(
+  test("is rejected with another key", async () => {
+    await fc.assert(
       fc.property(keyrings, keyrings, dialerMessages, (from, to, message) => {
         const bytes = encodeStream(from, message, random);
         if (from !== to)
@@ -95,8 +95,8 @@ describe("an encoded stream", () => {
     );
   });
 
-  test("is rejected if it is encrypted and a single bit changed", () => {
-    fc.assert(
+  test("is rejected if it is encrypted and a single bit changed", async () => {
+    await fc.assert(
       fc.property(dialerMessages, fc.nat(), fc.nat(7), (message, at, bit) => {
         const bytes = encodeStream(KEYRING, message, random);
         const index = at % bytes.length;
@@ -224,7 +224,7 @@ describe("the decoder", () => {
 
 function inPieces(reader: StreamReader, bytes: Uint8Array, size: () => number): StreamMessage[] {
   const messages: StreamMessage[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + size();
     const message = reader.push(bytes.subarray(at, end));
     if (message) messages.push(message);

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MEMBERS_MAX_COUNT } from "../../src/core/limits.ts";
 import { Refused } from "../../src/gossip/codec/refused.ts";
 import type { GossipMember } from "../../src/gossip/swim/types.ts";
@@ -267,8 +267,8 @@ describe("any sequence of messages", () => {
     fc.constant({ meta: Buffer.from("m") }),
   );
 
-  test("keeps this node alive, never lowers an incarnation, and respects all limits", () => {
-    fc.assert(
+  test("keeps this node alive, never lowers an incarnation, and respects all limits", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.boolean(), (steps, leaves) => {
         const swim = newSwim();
         let nowMs = 0;

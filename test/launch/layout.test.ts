@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Environment } from "../../src/config/config.ts";
 import { opened } from "../support/machines/opened.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -78,7 +78,7 @@ test("names follow the drives through any order of slots, and replacements inher
   const drives = ["d1", "d2", "d3"];
   const all = { minLength: 3 };
   let { names } = await open("d{1...3}");
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.shuffledSubarray([0, 1, 2], all),
     fc.subarray([0, 1, 2], { maxLength: 2 }),
     async (order, lost) => {

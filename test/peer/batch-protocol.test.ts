@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { BATCH_MAX_COUNT } from "../../src/core/limits.ts";
 import {
@@ -17,9 +17,9 @@ import {
 
 const itemOf = (bytes: Uint8Array) => ({ key: keyOfBytes(bytes), bytes });
 
-test("decodes what it encoded", () => {
+test("decodes what it encoded", async () => {
   const bytes = fc.uint8Array({ maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(bytes, { minLength: 1, maxLength: BATCH_MAX_COUNT }), (blobs) => {
       const decoded = decodeBatch(encodeBatch(blobs.map(itemOf)));
       expect(decoded.map(({ key, bytes: got }) => [key, Buffer.from(got).toString("hex")])).toEqual(
@@ -71,9 +71,9 @@ describe("batched fetches", () => {
       expect(() => decodeAsked(body)).toThrow(refused("BAD_REQUEST"));
   });
 
-  test("return each replica completely, even an empty one, or not at all", () => {
+  test("return each replica completely, even an empty one, or not at all", async () => {
     const copy = fc.option(fc.uint8Array({ maxLength: 200 }), { nil: null });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(copy, { minLength: 1, maxLength: BATCH_MAX_COUNT }), (copies) => {
         const decoded = decodeReplicas(encodeReplicas(copies), copies.length);
         expect(decoded.map((bytes) => bytes && [...bytes])).toEqual(copies.map((bytes) => bytes && [...bytes]));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { decodeFrames, FRAME_PAYLOAD_MAX_BYTES, frameHeader } from "../../src/peer/frames.ts";
 import { RangeFingerprints } from "../../src/peer/range-fingerprints.ts";
@@ -48,7 +48,7 @@ describe("frames", () => {
   });
 
   test("carry any range, however the disk and the network divide it", async () => {
-    const property = fc.asyncProperty(ranges, chunkSizes, chunkSizes, async (range, readSize, packetSize) => {
+    const property = fc.property(ranges, chunkSizes, chunkSizes, async (range, readSize, packetSize) => {
       const wire = await encode(range, readSize);
       expect(await collect(decodeFrames(inChunks(wire, packetSize), BLOB, range))).toEqual(bytesIn(range));
     });
@@ -82,7 +82,7 @@ describe("frames", () => {
 });
 
 test("the second read of a range is passed on only as far as it equals the first", async () => {
-  const property = fc.asyncProperty(ranges, chunkSizes, fc.nat(), async (range, size, bit) => {
+  const property = fc.property(ranges, chunkSizes, fc.nat(), async (range, size, bit) => {
     const firstRead = new RangeFingerprints(range);
     for (let at = 0; at < BYTES.length; at += size) firstRead.add(BYTES.subarray(at, at + size), at);
     const right = bytesIn(range);

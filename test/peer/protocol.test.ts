@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HAS_KEYS_MAX_COUNT, MEMBERS_MAX_COUNT } from "../../src/core/limits.ts";
 import {
   deriveNodeSecret,
@@ -133,10 +133,10 @@ describe("node info", () => {
     expect(() => parse(MEMBERS_MAX_COUNT + 1)).toThrow(badRequest);
   });
 
-  test("is decoded or rejected with BAD_REQUEST, whatever it contains", () => {
+  test("is decoded or rejected with BAD_REQUEST, whatever it contains", async () => {
     const value = fc.oneof(fc.anything(), fc.constantFrom("http://a", "a", 1, true, []));
     const anything = fc.dictionary(fc.constantFrom(...Object.keys(nodeInfoOf("a")), "known_store"), value);
-    fc.assert(
+    await fc.assert(
       fc.property(anything, (given) => {
         try {
           const { uuid, base_url, points, neighbors } = parseNodeInfo(given);
@@ -176,8 +176,8 @@ test("the URL of a blob contains its key", () => {
 });
 
 describe("the derived secret", () => {
-  test("is the same for the same secret, and different for another", () => {
-    fc.assert(
+  test("is the same for the same secret, and different for another", async () => {
+    await fc.assert(
       fc.property(fc.string({ minLength: 8 }), fc.string({ minLength: 8 }), (one, other) => {
         expect(deriveNodeSecret(one)).toMatch(/^[0-9a-f]{64}$/);
         expect(deriveNodeSecret(one)).toBe(deriveNodeSecret(one));
@@ -248,8 +248,8 @@ describe("a replica status", () => {
     expect(parseStatuses({ holdings: [value] }, 1)).toEqual([{ state: "unknown", reason: expect.any(String) }]);
   });
 
-  test('is absent only if it is exactly the word "absent"', () => {
-    fc.assert(
+  test('is absent only if it is exactly the word "absent"', async () => {
+    await fc.assert(
       fc.property(fc.anything(), (value) => {
         const [holding] = parseStatuses({ holdings: [value] }, 1);
         const saysAbsent = typeof value === "object" && value !== null && "state" in value && value.state === "absent";

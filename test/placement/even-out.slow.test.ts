@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { evenOut, type Partitions } from "../../src/placement/even-out.ts";
 import { zoneOf } from "../../src/placement/failure-domains.ts";
 import type { PlacedNode } from "../../src/placement/placement.ts";
@@ -72,7 +72,7 @@ test("with unequal zones, each partition has a copy in every zone before nodes h
   expect(countsOf(table).get("alone")).toBe(PARTITIONS_COUNT);
 });
 
-test("every partition follows the rules for zones, and every node has its share, whatever was before", () => {
+test("every partition follows the rules for zones, and every node has its share, whatever was before", async () => {
   const node = fc.record({ points: fc.integer({ min: 1, max: 256 }), zone: fc.constantFrom("a", "b", "c") });
   const partition = fc.uniqueArray(fc.integer({ min: 0, max: 12 }), { maxLength: 5 });
   const property = fc.property(
@@ -101,7 +101,7 @@ test("every partition follows the rules for zones, and every node has its share,
       expect(evenOut(after, nodes, copies)).toEqual(after); // nothing is left to do
     },
   );
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 test("only the last round of copies leaves out zones, and shares follow the weights within these rules", () => {

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import HashRing from "hashring";
 import { SETTINGS } from "../../src/config/settings.ts";
 import { type Key, keyOfHex } from "../../src/core/key.ts";
@@ -26,8 +26,8 @@ const nearPoints = (placed: readonly PlacedNode[]): string[] =>
 const holds = ({ from, to }: Segment, position: string): boolean =>
   from < to ? position >= from && position < to : position >= from || position < to;
 
-test("each preference list has every node once, and depends only on the nodes' ids", () => {
-  fc.assert(
+test("each preference list has every node once, and depends only on the nodes' ids", async () => {
+  await fc.assert(
     fc.property(nodes, fc.array(hex, { minLength: 1, maxLength: 20 }), (placed, keys) => {
       const ring = new Ring(placed);
       const other = new Ring([...placed].reverse());
@@ -40,8 +40,8 @@ test("each preference list has every node once, and depends only on the nodes' i
   );
 });
 
-test("the token ranges cover the ring exactly, and each has the preference list of its keys", () => {
-  fc.assert(
+test("the token ranges cover the ring exactly, and each has the preference list of its keys", async () => {
+  await fc.assert(
     fc.property(nodes, fc.array(hex, { maxLength: 20 }), (placed, random) => {
       const ring = new Ring(placed);
       const segments = ring.segments();
@@ -66,7 +66,7 @@ test("one node with one virtual node has one token range", () => {
   expect(ring.order(keyOfHex(sha1("a0")))).toEqual(["a"]);
 });
 
-test("the npm package hashring returns the same preference lists where its 32 bits suffice", () => {
+test("the npm package hashring returns the same preference lists where its 32 bits suffice", async () => {
   const first32 = (text: string) => [...Buffer.from(text.slice(0, 8), "hex")].reverse();
   // hashring hashes "<name>-<i>" for virtual nodes and the key itself for keys.
   const hash = (text: string) => {
@@ -78,7 +78,7 @@ test("the npm package hashring returns the same preference lists where its 32 bi
     maxLength: 12,
     selector: ({ uuid }) => uuid,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(realNodes, fc.array(hex, { minLength: 20, maxLength: 40 }), (placed, keys) => {
       const servers = Object.fromEntries(placed.map(({ uuid, points }) => [uuid, { vnodes: points }]));
       const oracle = new HashRing(servers, hash, { "vnode count": 7, replicas: 1 });
@@ -133,8 +133,8 @@ describe("balance", () => {
 });
 
 describe("a node that joins", () => {
-  test("is inserted into preference lists without changing the order of the others", () => {
-    fc.assert(
+  test("is inserted into preference lists without changing the order of the others", async () => {
+    await fc.assert(
       fc.property(nodes, fc.uuid(), fc.array(hex, { minLength: 1, maxLength: 20 }), (placed, uuid, keys) => {
         fc.pre(!placed.some((each) => each.uuid === uuid));
         const before = new Ring(placed);
@@ -195,9 +195,9 @@ describe("the preference lists are those of version 0.8.0", () => {
     };
   }
 
-  test("with any weights, equal points, and complete or incomplete zones", () => {
+  test("with any weights, equal points, and complete or incomplete zones", async () => {
     const zoneNames = fc.array(fc.constantFrom("a", "b", "c", "d", ""), { minLength: 1, maxLength: 5 });
-    fc.assert(
+    await fc.assert(
       fc.property(nodes, zoneNames, fc.array(hex, { maxLength: 10 }), (unzoned, zones, random) => {
         const placed = unzoned.map((each, i) => ({ ...each, zone: zones[i % zones.length] }));
         const positions = [...random, ...nearPoints(placed), "0".repeat(40), "f".repeat(40)];

@@ -18,7 +18,7 @@ const encrypted = (plain: Buffer) => cipher.encrypt(plain, "cask content", rando
 
 /** They are erased at their release, and the pool runs out without one. */
 function* chunksOf(bytes: Buffer) {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const chunk = bytes.subarray(at, at + ([0, 7, 65_480, 65_536][below(6)] ?? below(150_000)));
     at += chunk.length;
     yield pooledBytes(pool, chunk);

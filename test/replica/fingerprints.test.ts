@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FINGERPRINT_BYTES } from "../../src/core/hashing/fingerprinter.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { READ_CHUNK_BYTES, READ_LARGE_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
@@ -177,7 +177,7 @@ describe.each([
   test("yields no wrong byte if only the first read of a block is corrupt", async () => {
     const position = fc.noBias(fc.nat(LARGE.length - 1));
     const sizes = fc.array(fc.constantFrom(5_000, 30_001, READ_CHUNK_BYTES, 100_003), { minLength: 1 });
-    const property = fc.asyncProperty(fc.tuple(position, position, position), sizes, async (positions, chunkSizes) => {
+    const property = fc.property(fc.tuple(position, position, position), sizes, async (positions, chunkSizes) => {
       const [start, at, end] = positions.sort((a, b) => a - b);
       const reads = [flipped(at)];
       const read = (from: number, to: number) =>

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   after,
   contradictionIn,
@@ -52,7 +52,7 @@ test("shows only the reads that contradict each other, and nothing that came lat
   expect(contradictionIn(history)?.map(({ text }) => text)).toEqual(["1-2 put a", "5-6 put b", "9-10 get a"]);
 });
 
-test("agrees with trying all orders", () => {
+test("agrees with trying all orders", async () => {
   const byAllOrders = (left: readonly Operation[], shown: Shown): boolean =>
     left.every(({ outcome }) => outcome === "unknown") ||
     left.some((next) => {
@@ -70,16 +70,15 @@ test("agrees with trying all orders", () => {
     value: fc.constantFrom("-", "a", "b"),
     condition: fc.constantFrom("", "", " if absent", " if present", " if a"),
   });
-  const verdicts = fc
-    .sample(fc.array(request, { minLength: 2, maxLength: 7 }), { seed: 1, numRuns: 3_000 })
-    .map((requests) => {
-      const lines = requests.map(({ begin, length, verb, value, condition }) => {
-        const span = `${2 * begin}-${verb === "unknown" ? "" : 2 * (begin + length) + 1}`;
-        return `${span} ${verb === "unknown" ? "put" : verb} ${value}${verb === "get" ? "" : condition}`;
-      });
-      const history = historyOf(...lines);
-      return { lines, found: isLinearizable(history), expected: byAllOrders(history, null) };
+  const samples = await fc.sample(fc.array(request, { minLength: 2, maxLength: 7 }), { seed: 1, numRuns: 3_000 });
+  const verdicts = samples.map((requests) => {
+    const lines = requests.map(({ begin, length, verb, value, condition }) => {
+      const span = `${2 * begin}-${verb === "unknown" ? "" : 2 * (begin + length) + 1}`;
+      return `${span} ${verb === "unknown" ? "put" : verb} ${value}${verb === "get" ? "" : condition}`;
     });
+    const history = historyOf(...lines);
+    return { lines, found: isLinearizable(history), expected: byAllOrders(history, null) };
+  });
   expect(verdicts.filter(({ found, expected }) => found !== expected)).toEqual([]);
   expect(verdicts.filter(({ found }) => found).length).toBeGreaterThan(300);
   expect(verdicts.filter(({ found }) => !found).length).toBeGreaterThan(300);

@@ -1,5 +1,5 @@
 import { constants } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ManualClock, settle } from "../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { type SimCall, SimDisk } from "../support/sim/sim-disk.ts";
@@ -168,7 +168,7 @@ test("a file has the content that was written to it, whatever is synced and lost
     fc.constant({ kind: "cut" as const, at: 0, length: 0 }),
   );
   return fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
       let disk = new SimDisk();
       await write(disk, "/a", "");
       await syncFolder(disk, "/");

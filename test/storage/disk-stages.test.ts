@@ -204,7 +204,7 @@ describe("a staged write in a pooled buffer", () => {
   });
 
   test("does not count space that the file system reserves as used", async () => {
-    const statfs = async () => ({ blocks: 1_000, bfree: 900, bavail: 700, bsize: 4 });
+    const statfs = async () => ({ blocks: 1_000, bfree: 900, bavail: 700, frsize: 4 });
     const files: FileSystem = { ...systemFiles, statfs: statfs as unknown as FileSystem["statfs"] };
     const random = new SystemRandom();
     const backend = await openTiers(await folders.make(), "files", { random, onNotice: () => undefined, files });
@@ -222,7 +222,7 @@ describe("a staged write in a pooled buffer", () => {
     let looks = 0;
     const statfs = async () => {
       looks++;
-      return { bavail, bfree: bavail, blocks: 2 ** 40, bsize: 1 };
+      return { bavail, bfree: bavail, blocks: 2 ** 40, frsize: 1 };
     };
     const files: FileSystem = { ...systemFiles, statfs: statfs as unknown as FileSystem["statfs"] };
     const random = new SystemRandom();

@@ -49,7 +49,7 @@ async function onDisk(work: (disk: DiskUnderTest) => Promise<void>): Promise<voi
 /** Uses up every free byte. */
 async function fill(): Promise<void> {
   const filler = join(mounted, "filler");
-  for (let bytes = 64 * MIB; bytes >= 512; ) {
+  for (let bytes = 64 * MIB; bytes >= 512;) {
     try {
       await appendFile(filler, Buffer.alloc(bytes));
     } catch (error) {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Key, keyOfBytes, keyOfHex } from "../../src/core/key.ts";
 import { FIRST_KEY, isInRange, type KeyRange, WHOLE_RANGE } from "../../src/core/key-range.ts";
 import { KeyTable } from "../../src/storage/key-table.ts";
@@ -48,8 +48,8 @@ function manyKeys(count: number, prefix = ""): Key[] {
   );
 }
 
-test("is a sorted set with digests of any range", () => {
-  fc.assert(
+test("is a sorted set with digests of any range", async () => {
+  await fc.assert(
     fc.property(steps, ({ steps: some, bounds: [one, two] }) => {
       const table = new KeyTable();
       const model = new Set<Key>();

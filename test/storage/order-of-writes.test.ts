@@ -78,7 +78,7 @@ function setUp() {
       statfs: null,
     }),
   );
-  const free = (bavail: number) => steps.answer("statfs", { bavail, bfree: bavail, blocks: 2 ** 40, bsize: 1 });
+  const free = (bavail: number) => steps.answer("statfs", { bavail, bfree: bavail, blocks: 2 ** 40, frsize: 1 });
   const budget = new ByteBudget(2 * MIB);
   const staging = new Staging(stub({ files, layout, random, budget, ...steps.instant("onNotice") }), jest.fn());
   return { steps, files, free, budget, staging };
@@ -183,7 +183,7 @@ describe("a staged upload", () => {
 
   test("counts the space that only root may use as neither free nor there", async () => {
     const { steps, staging } = setUp();
-    steps.answer("statfs", { bavail: 2, bfree: 3, blocks: 10, bsize: 100 });
+    steps.answer("statfs", { bavail: 2, bfree: 3, blocks: 10, frsize: 100 });
     expect(await staging.space()).toEqual({ freeBytes: 200, totalBytes: 900, stagedBytes: 0, hasStages: false });
   });
 

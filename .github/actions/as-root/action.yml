@@ -8,9 +8,9 @@ runs:
   using: composite
   steps:
     - uses: actions/setup-node@v7
-      with: { node-version: 24 }
+      with: { node-version: 26 }
     - uses: actions/setup-go@v7
-      with: { go-version: "1.26", cache: false }
+      with: { go-version: "1.27", cache: false }
     - uses: mamba-org/setup-micromamba@v3
     - shell: bash
       env:

@@ -2,7 +2,7 @@ import type { Readable } from "node:stream";
 import { Agent } from "undici";
 
 /** The agent needs no header timeout, because `NodeRequests` has its own. */
-const AGENT = new Agent({ headersTimeout: 0 });
+const AGENT = new Agent({ headersTimeout: 0, allowH2: false });
 
 /**
  * Stands for `fetch` where many bytes are sent: web streams take more time than all other work. The
@@ -19,7 +19,7 @@ export async function plainFetch(
     method,
     headers: Object.fromEntries(headers as Headers),
     body: body ? (body as unknown as Readable) : null,
-    signal,
+    signal: signal ?? null,
   });
   return {
     ok: response.statusCode < 300,

@@ -3,7 +3,6 @@ import path from "node:path";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { systemCode } from "../../core/errors.ts";
 import { quotedPath } from "../../core/printable.ts";
-import { blockBytesOf } from "../../core/statfs.ts";
 import { MINIO_FOLDER, TAKEOVER_FILE } from "./takeover-state.ts";
 import { cannotStart } from "./variables.ts";
 
@@ -187,7 +186,7 @@ function isBucket(name: string): boolean {
 export function diskOf(folder: string): { readonly sizeBytes: number; readonly freeBytes: number } {
   if (!fs.existsSync(folder)) return diskOf(path.dirname(folder));
   const stats = fs.statfsSync(folder);
-  return { sizeBytes: stats.blocks * blockBytesOf(stats), freeBytes: stats.bavail * blockBytesOf(stats) };
+  return { sizeBytes: stats.blocks * stats.frsize, freeBytes: stats.bavail * stats.frsize };
 }
 
 /** Whether the node of this folder has met others. A damaged file is left to the node, which reports it. */

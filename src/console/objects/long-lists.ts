@@ -35,7 +35,7 @@ export interface EntriesPage {
 /** Yields up to `limit` entries, in the order of their object keys. A short page is the last. */
 export async function* stepsOf(list: ListPage, limit: number, first = ""): AsyncGenerator<Listing> {
   let left = limit;
-  for (let from: string | null = first; from !== null && left > 0; ) {
+  for (let from: string | null = first; from !== null && left > 0;) {
     const step: Listing = await list({ from, limit: Math.min(STEP_COUNT, left) });
     yield step;
     if (step.isShort) return;

@@ -63,7 +63,7 @@ export class LineAndBytes {
   }
 
   private async *pieces(bytes: number): AsyncGenerator<Uint8Array> {
-    for (let left = bytes; left > 0; ) {
+    for (let left = bytes; left > 0;) {
       if (!(await this.fill())) throw new CaskError("BAD_REQUEST", `the body ended ${left} bytes early`);
       const chunk = this.rest.subarray(0, left);
       this.rest = this.rest.subarray(chunk.length);

@@ -59,7 +59,7 @@ async function send(job: SendJob, buffer: Buffer): Promise<SendAnswer> {
   // By then the job has been recalled, and must not keep its place behind a read that hangs.
   const timeout = AbortSignal.timeout(SEND_JOB_TIMEOUT_MS);
   let expected = job.fingerprints;
-  for (let at = job.start; ; ) {
+  for (let at = job.start; ;) {
     const blocks = nextBlocks(job, at, buffer.length);
     const from = (blocks[0] as Block).start;
     const length = (blocks.at(-1) as Block).end - from;
@@ -92,7 +92,7 @@ function fingerprintsOf(blocks: readonly Buffer[]): Buffer {
 function nextBlocks({ fileBytes, blockBytes, end }: SendJob, at: number, maxBytes: number): Block[] {
   const first = blockAt(at, fileBytes, blockBytes);
   const blocks = [first];
-  for (let last = first; last.end < end; ) {
+  for (let last = first; last.end < end;) {
     last = blockAt(last.end, fileBytes, blockBytes);
     if (last.end - first.start > maxBytes) break;
     blocks.push(last);

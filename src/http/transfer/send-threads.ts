@@ -14,7 +14,7 @@ import type { SendAnswer, SendJob } from "./send-thread-entry.ts";
 import { canDelayClosing, descriptorOf, SocketLoan } from "./socket-loan.ts";
 
 /** A loan relies on how Node.js closes sockets, so it is used only with the versions on which its tests run. */
-export const TESTED_NODE_MAJORS: readonly number[] = [22, 24, 26];
+export const TESTED_NODE_MAJORS: readonly number[] = [26];
 
 const IS_TESTED_RUNTIME =
   process.platform === "linux" &&

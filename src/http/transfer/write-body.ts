@@ -124,7 +124,7 @@ async function writeExtent(body: Body, extent: FileExtent): Promise<void> {
   const stepFrom = (start: number) => ({ start, end: Math.min(range.end, start + STEP_BYTES - 1) });
   extent.closeStream();
   res.flushHeaders();
-  for (let at = range.start; at <= range.end && !isOver(res); ) {
+  for (let at = range.start; at <= range.end && !isOver(res);) {
     await flushed(socket);
     const step = stepFrom(at);
     const { sentBytes, nextBytes } = await SEND_THREADS.send(socket, file, step);

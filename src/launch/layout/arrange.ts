@@ -19,8 +19,7 @@ export interface LayoutInput {
 
 /** `node`: the name with which the drive's node starts. `problem`: why it must not start. */
 export type DriveVerdict =
-  | { readonly node: string; readonly problem?: never }
-  | { readonly node?: never; readonly problem: string };
+  { readonly node: string; readonly problem?: never } | { readonly node?: never; readonly problem: string };
 
 export interface Arrangement {
   readonly layout: Layout;

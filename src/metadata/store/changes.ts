@@ -262,7 +262,7 @@ export function expire(db: SqliteFile, id: string): void {
  * marker is skipped, because its row holds two events.
  */
 function expiryMarkerId(db: SqliteFile, versionId: string): string {
-  for (let id = versionId; ; ) {
+  for (let id = versionId; ;) {
     id = (idAt(0) + hash("sha1", id)).slice(0, id.length);
     if (rowOf(db, id)?.state !== GONE) return id;
   }

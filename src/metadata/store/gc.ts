@@ -371,7 +371,7 @@ function* bansAmong(db: SqliteFile, rows: readonly { readonly name: string }[]):
 
 /** Blobs that an operator deleted. The pages are small, because `hasDeletedBlobs` only looks for the first. */
 export function* deletedByKey(db: SqliteFile): Generator<Key> {
-  for (let next: string | null = ""; next !== null; ) {
+  for (let next: string | null = ""; next !== null;) {
     const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS.prefix, from: next, limit: 20 });
     yield* bansAmong(db, page.files);
     next = page.next;

@@ -362,7 +362,7 @@ export class MetadataStore {
   async endObjects(ids: readonly string[], conditions?: ReadonlyMap<string, string>): Promise<void> {
     const rest = [...ids];
     const { uploadWrites } = this;
-    for (let before = uploadWrites.count; rest.length > 0; ) {
+    for (let before = uploadWrites.count; rest.length > 0;) {
       const isUploading = this.options.clock.nowMs() < uploadWrites.lastMs + UPLOADING_MS;
       const count = isUploading ? SLICE_COUNT + 2 * (uploadWrites.count - before) : rest.length;
       before = uploadWrites.count;

@@ -94,7 +94,7 @@ function* countSent(db: SqliteFile, sent: Vector): Generator<ChangesPart, number
     WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ? ORDER BY number LIMIT ${COUNT_STEP})`;
   let total = 0;
   for (const [series, last] of Object.entries(sent)) {
-    for (let counted = 0; counted < last; ) {
+    for (let counted = 0; counted < last;) {
       const [reached, count] = db.getColumns(sql, series, counted, last) as [number | null, number];
       total += count;
       counted = reached ?? last;

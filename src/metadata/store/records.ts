@@ -104,7 +104,7 @@ export class Records {
   /** Yields the keys that `list` returns, without decoding the values. The caller may pause between them. */
   *allKeys({ prefix }: Collection<unknown>): Generator<string> {
     const end = after(prefix) as string;
-    for (let from = prefix; from !== end; ) {
+    for (let from = prefix; from !== end;) {
       const pageEnd = this.corrupt.length > 0 ? end : this.store.table.recordPageEnd(from, end);
       const latest = new Map(this.entries(from, pageEnd).map(({ name, row }) => [name, row]));
       for (const [name, row] of latest) if (!row || !isMarkerRow(row)) yield name.slice(prefix.length);

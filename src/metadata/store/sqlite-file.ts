@@ -4,7 +4,6 @@ import { backup, DatabaseSync, type SQLInputValue, type SQLOutputValue, type Sta
 import { CaskError, NotYetError } from "../../core/errors.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { stageReserveOf } from "../../core/space-policy.ts";
-import { blockBytesOf } from "../../core/statfs.ts";
 
 export type Row = Record<string, SQLOutputValue>;
 
@@ -280,7 +279,7 @@ export class SqliteFile {
   diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
     if (!this.opened) return { freeBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
     const stats = statfsSync(dirname(this.path));
-    return { freeBytes: stats.bavail * blockBytesOf(stats), totalBytes: stats.blocks * blockBytesOf(stats) };
+    return { freeBytes: stats.bavail * stats.frsize, totalBytes: stats.blocks * stats.frsize };
   }
 
   /** The size of the database file, without the pages that are only in its log so far. */

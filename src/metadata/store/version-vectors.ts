@@ -176,7 +176,7 @@ export function* countChanges(db: SqliteFile, bucket: string, vector: Vector): G
     SELECT number, bucket, state, size FROM versions INDEXED BY changes
     WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ? ORDER BY number LIMIT ${STEP_COUNT})`;
   for (const [series, newest] of Object.entries(vectorOf(db, "seen", false))) {
-    for (let since = known[series] ?? 0; since < newest; ) {
+    for (let since = known[series] ?? 0; since < newest;) {
       const [last, count] = db.getColumns(sql, bucket, series, since, newest) as [number | null, number];
       yield count;
       since = last ?? newest;

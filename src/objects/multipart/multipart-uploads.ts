@@ -334,7 +334,7 @@ export class MultipartUploads {
     const { key } = hasCustomerKey(upload) && !customerKey ? {} : this.encrypting(upload, { customerKey, isEncrypted });
     const chosenNumbers = new Set(chosen.map(({ number }) => number));
     const known = new Map<number, ObjectVersion>();
-    for (let last: number | undefined = 0; last !== undefined; ) {
+    for (let last: number | undefined = 0; last !== undefined;) {
       const page = this.partsUnguarded(id, last, STEP_COUNT);
       for (const { number, version } of page) if (chosenNumbers.has(number)) known.set(number, version);
       last = page[STEP_COUNT - 1]?.number;

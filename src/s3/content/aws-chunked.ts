@@ -81,7 +81,7 @@ class Decoder {
   /** Yields the parts of `bytes` that are data. Ignores whatever follows the trailers. */
   *decode(bytes: Uint8Array): Generator<Uint8Array> {
     const input = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    for (let at = 0; at < input.length && this.nextLine !== "none"; ) {
+    for (let at = 0; at < input.length && this.nextLine !== "none";) {
       const start = at;
       if (this.remainingBytes > 0) {
         at = Math.min(start + this.remainingBytes, input.length);

@@ -91,7 +91,7 @@ export class AuditFile {
       const bytes = Buffer.from(this.waiting + gap);
       this.waiting = "";
       this.gapCount = 0;
-      for (let at = 0; at < bytes.length && !this.isStopped; ) at += await this.write(bytes, at);
+      for (let at = 0; at < bytes.length && !this.isStopped;) at += await this.write(bytes, at);
     } while (this.waiting !== "");
     this.writing = undefined;
   }

@@ -41,7 +41,7 @@ export async function* readRange(options: ReadRangeOptions): AsyncGenerator<Uint
   if (length <= WHOLE_BLOB_MAX_BYTES) return yield await readWhole(options, start, length);
   let ahead: Chunk | null = null;
   try {
-    for (let at = start; at <= end; ) {
+    for (let at = start; at <= end;) {
       const chunk: Chunk = ahead ?? beginLarge(options, at) ?? beginSmall(options, at);
       ahead = null;
       try {

@@ -4,7 +4,6 @@ import { memorySizes } from "../../core/memory/budget.ts";
 import { BufferPool } from "../../core/memory/buffer-pool.ts";
 import { InFlight } from "../../core/memory/in-flight.ts";
 import { stageReserveOf } from "../../core/space-policy.ts";
-import { blockBytesOf } from "../../core/statfs.ts";
 import type { Space, Stage } from "../backend.ts";
 import { DiskStage, type DiskStageOptions } from "./staged-file.ts";
 import { storageFailure } from "./storage-error.ts";
@@ -63,9 +62,8 @@ export class Staging {
     const { files, layout } = this.options;
     const ballastBeforeBytes = this.ballast.sizeBytes;
     try {
-      const stats = await files.statfs(layout.root);
-      const { bavail, bfree, blocks } = stats;
-      const blockBytes = blockBytesOf(stats);
+      // The counts are in units of `frsize`. On FUSE, `bsize` may be a far larger transfer size.
+      const { bavail, bfree, blocks, frsize: blockBytes } = await files.statfs(layout.root);
       const used = blocks - bfree;
       // If it has changed meanwhile, the difference must not count twice.
       const ballastBytes = Math.min(ballastBeforeBytes, this.ballast.sizeBytes);

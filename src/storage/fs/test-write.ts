@@ -52,7 +52,7 @@ export function lacksRoomBeside(file: string, wantedBytes: number): boolean {
     const descriptor = openSync(path, FLAGS, 0o644);
     try {
       unlinkSync(path); // first, so that a kill frees the space too
-      for (let leftBytes = wantedBytes; leftBytes > 0; ) {
+      for (let leftBytes = wantedBytes; leftBytes > 0;) {
         leftBytes -= writeSync(descriptor, incompressibleChunk(leftBytes));
       }
     } finally {

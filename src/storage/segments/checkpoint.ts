@@ -88,7 +88,7 @@ async function writeTo(handle: FileHandle, head: CheckpointHead, entries: Checkp
   };
   await write(Buffer.from(`${JSON.stringify(head)}\n`));
   const chunk = Buffer.alloc(CHECKPOINT_CHUNK_ENTRIES * ENTRY_BYTES);
-  for (let next: Key | undefined = FIRST_KEY; next !== undefined; ) {
+  for (let next: Key | undefined = FIRST_KEY; next !== undefined;) {
     let used = 0;
     next = entries(next, CHECKPOINT_CHUNK_ENTRIES, (key, place) => {
       encodeEntry(chunk, used, key, place);

@@ -28,7 +28,7 @@ class FastClock extends SystemClock {
   }
 
   async untilNoUpdates(): Promise<void> {
-    for (let seen = -1; seen !== this.updates; ) {
+    for (let seen = -1; seen !== this.updates;) {
       seen = this.updates;
       await this.sleep(50);
     }

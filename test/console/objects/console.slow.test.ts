@@ -279,7 +279,7 @@ describe("a page of files", () => {
     ["-size", "z%2F a c d b"],
   ])("sorts the whole folder by %s, not each page", async (order, expected) => {
     const names = [];
-    for (let query: string | undefined = `?sort=${order}&limit=1`; query; ) {
+    for (let query: string | undefined = `?sort=${order}&limit=1`; query;) {
       const text: string = await page(`sorted/${query}`);
       names.push(...[...text.matchAll(/data-name="(.*?)"/g)].map((match) => match[1]));
       query = /href="([^"]*)">Next page/.exec(text)?.[1]?.replaceAll("&amp;", "&");

@@ -54,7 +54,7 @@ if (reason) console.warn(`skipped the tests on a fresh machine: ${reason}`);
 
   nightly(test).each<[string, MachineOptions]>([
     ["Node.js 18 and npm 9", { node: "18.19.1", npm: "9.2.0" }],
-    ["a Node.js 22 that is too old for cask", { node: "22.12.0", npm: "10.9.0" }],
+    ["a Node.js 26 that is too old for cask", { node: "26.3.0", npm: LINKING_NPM }],
     ["the newest Node.js and npm 12", NEWEST],
     ["NODE_ENV=production", { ...NODE_22, env: { NODE_ENV: "production" } }],
     ["bin-links=false", { ...NODE_20, env: { npm_config_bin_links: "false" } }],
@@ -85,19 +85,15 @@ if (reason) console.warn(`skipped the tests on a fresh machine: ${reason}`);
     }
   });
 
-  nightly(test)(
-    "where the pinned Node.js can't run, cask uses that of the machine, and npm test says what it needs",
-    async () => {
-      const machine = await machineWithoutPinnedNode({ ...NODE_22, npm: LINKING_NPM });
-      expect(await machine.run("npm ci")).toContain("so cask uses");
-      await machine.expectStartToServe();
-      await expect(machine.run("npm test")).rejects.toThrow("The tests need Node.js 24 or newer");
-    },
-  );
+  nightly(test)("where the pinned Node.js can't run, cask uses that of the machine", async () => {
+    const machine = await machineWithoutPinnedNode({ ...NEWEST, npm: LINKING_NPM });
+    expect(await machine.run("npm ci")).toContain("so cask uses");
+    await machine.expectStartToServe();
+  });
 
   nightly(test)("where no Node.js can run cask, npm ci fails and says which one to install", async () => {
     const machine = await machineWithoutPinnedNode({ ...NODE_20, npm: LINKING_NPM });
-    await expect(machine.run("npm ci")).rejects.toThrow("cask needs Node.js 22.16 or newer. This machine has v20");
+    await expect(machine.run("npm ci")).rejects.toThrow("cask needs Node.js 26.10 or newer. This machine has v20");
   });
 
   nightly(test)("npm 12 installs the library from a git URL with the command of docs/client.md", async () => {

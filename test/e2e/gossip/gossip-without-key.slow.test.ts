@@ -42,7 +42,7 @@ async function sendPackets(packets: readonly Uint8Array[]): Promise<Buffer[]> {
 async function sendStream(bytes: Uint8Array): Promise<Buffer> {
   const socket = connect(gossipPort(0), "127.0.0.1");
   const received: Buffer[] = [];
-  socket.on("data", (chunk) => void received.push(chunk)).on("error", () => undefined);
+  socket.on("data", (chunk: Buffer) => void received.push(chunk)).on("error", () => undefined);
   await once(socket, "connect");
   socket.end(bytes);
   await new Promise((resolve) => socket.once("close", resolve));
@@ -107,7 +107,7 @@ async function captureFrom(): Promise<{ packets: Buffer[]; streams: Buffer[] }> 
   const packets: Buffer[] = [];
   const server = createServer((socket) => {
     const chunks: Buffer[] = [];
-    socket.on("data", (chunk) => void chunks.push(chunk)).on("error", () => undefined);
+    socket.on("data", (chunk: Buffer) => void chunks.push(chunk)).on("error", () => undefined);
     socket.on("end", () => {
       streams.push(Buffer.concat(chunks));
       socket.end();

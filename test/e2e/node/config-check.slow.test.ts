@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkConfig } from "../../../src/cli/check-config.ts";
 import type { Terminal } from "../../../src/cli/terminal.ts";
 import { stub } from "../../support/fakes/stub.ts";
@@ -127,7 +127,7 @@ test.each(firstOrAll(2, ["node", "server FOLDER/drive{1...2}", "start FOLDER/dri
       expect(readdirSync(folder)).toEqual([]);
       expect(await start(command, env)).toEqual(predicted);
     };
-    const property = fc.asyncProperty(fc.shuffledSubarray([...SETTINGS], { minLength: 1, maxLength: 4 }), agrees);
+    const property = fc.property(fc.shuffledSubarray([...SETTINGS], { minLength: 1, maxLength: 4 }), agrees);
     await fc.assert(property, { endOnFailure: true, ...(IS_LONG_RUN ? { numRuns: 40 } : { numRuns: 5, seed: 1 }) });
   },
   600_000,

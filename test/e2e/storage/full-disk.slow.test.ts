@@ -13,7 +13,7 @@ afterAll(() => folders.removeAll());
 
 /** Uses up every free block. */
 async function fill(file: string): Promise<void> {
-  for (let bytes = 2 ** 24; bytes >= 512; ) {
+  for (let bytes = 2 ** 24; bytes >= 512;) {
     try {
       await appendFile(file, Buffer.alloc(bytes));
     } catch (error) {

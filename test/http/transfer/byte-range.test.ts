@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseRange } from "../../../src/http/transfer/byte-range.ts";
 
 test.each([
@@ -30,9 +30,9 @@ test.each([
   expect(() => parseRange(header, size)).toThrow(expect.objectContaining({ code: "BAD_RANGE" }));
 });
 
-test("never returns a range outside the blob", () => {
+test("never returns a range outside the blob", async () => {
   const part = fc.oneof(fc.constant(""), fc.nat(30).map(String));
-  fc.assert(
+  await fc.assert(
     fc.property(part, part, fc.nat(20), (first, last, size) => {
       try {
         const range = parseRange(`bytes=${first}-${last}`, size);

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import { LARGE_BUFFERS } from "../../../src/core/memory/pools.ts";
 import { formUpload, readForm } from "../../../src/http/transfer/form-upload.ts";
@@ -55,7 +55,7 @@ test.each([0, 1, 4_096, 65_536, 65_537, 500_000, 2 ** 20 - 100, 2 ** 20, 2 ** 20
 
 test("extracts the same bytes however the body is split", async () => {
   const piece = fc.constantFrom("\r", "\n", "\r\n", "-", "--", "\r\n--", `\r\n--${BOUNDARY.slice(0, -1)}`, "a", "\0");
-  const property = fc.asyncProperty(fc.array(piece), fc.integer({ min: 1, max: 50 }), async (pieces, chunkBytes) => {
+  const property = fc.property(fc.array(piece), fc.integer({ min: 1, max: 50 }), async (pieces, chunkBytes) => {
     const file = pieces.join("");
     expect((await fileOf(form([part(FILE, file), END], chunkBytes))).toString("latin1")).toBe(file);
   });

@@ -58,7 +58,7 @@ describe("the pooled buffer of a response", () => {
     expect(pool.take()).toBeNull();
     const hash = createHash("sha1");
     let received = -1;
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       const begin = received < 0 ? chunk.indexOf("\r\n\r\n") + 4 : 0;
       hash.update(chunk.subarray(begin));
       received = Math.max(0, received) + chunk.length - begin;

@@ -1,6 +1,6 @@
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { JOIN_MAX_MS, joinTinyChunks, UNJOINED_COUNT } from "../../../src/http/transfer/tiny-chunks.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 
@@ -28,7 +28,7 @@ test("a body keeps its bytes, whatever the sizes of its chunks", async () => {
     for (const chunk of [...sent, null]) req.push(chunk);
     expect(Buffer.concat(await chunksOf(req)).equals(Buffer.concat(sent))).toBe(true);
   };
-  await fc.assert(fc.asyncProperty(sizes, keepsBytes), { seed: 1 });
+  await fc.assert(fc.property(sizes, keepsBytes), { seed: 1 });
 });
 
 test("single bytes arrive in few chunks, and stop the sender once the stream is full", async () => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { settingsOfPolicy, statementsOfPolicy } from "../../../src/iam/policy/bucket-policy.ts";
 import { COST_MAX, readPolicy } from "../../../src/iam/policy/document.ts";
 import { type ConditionValues, evaluate } from "../../../src/iam/policy/evaluate.ts";
@@ -8,7 +8,7 @@ import { allow, deny, forEverybody, policy } from "../../support/access/policies
 const ALL = allow("*", "*");
 const variable = (name: string) => `\${${name}}`;
 
-test("a pattern matches what the same regular expression does", () => {
+test("a pattern matches what the same regular expression does", async () => {
   const textOf = (...units: string[]) =>
     fc.string({ unit: fc.constantFrom("a", "á", "😀", "b".repeat(15), ...units), maxLength: 7 });
   const agrees = (pattern: string, random: string) => {
@@ -18,7 +18,7 @@ test("a pattern matches what the same regular expression does", () => {
       (text) => Pattern.read(pattern).matches(text) === expression.test(text),
     );
   };
-  fc.assert(fc.property(textOf("*", "?"), textOf(), agrees), { seed: 1, numRuns: 3_000 });
+  await fc.assert(fc.property(textOf("*", "?"), textOf(), agrees), { seed: 1, numRuns: 3_000 });
   expect(["a*", "ab"].map((text) => Pattern.read(`a${variable("*")}`).matches(text))).toEqual([true, false]);
 });
 

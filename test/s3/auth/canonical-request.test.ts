@@ -1,5 +1,5 @@
 import type { IncomingMessage } from "node:http";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { verifySignature } from "../../../src/s3/auth/signature.ts";
 import { parseRequest } from "../../../src/s3/request.ts";
 import { librarySigner } from "../../support/s3/library-signer.ts";
@@ -39,7 +39,7 @@ const REQUEST = fc.record({
 
 test("accepts what the library of the SDK signs, in headers and in URLs", async () => {
   await fc.assert(
-    fc.asyncProperty(REQUEST, async ({ method, key, query, metadata }) => {
+    fc.property(REQUEST, async ({ method, key, query, metadata }) => {
       const path = `/docs/${key.split("/").map(encoded).join("/")}`;
       const meta = Object.fromEntries(Object.entries(metadata).map(([name, value]) => [`x-amz-meta-${name}`, value]));
       const headers = { host: "node", [HASH]: sha256("") };

@@ -1,6 +1,6 @@
 import { hash, randomBytes } from "node:crypto";
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HashPool, newHashThread } from "../../../src/core/hashing/hash-pool.ts";
 import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import { inBuffers } from "../../../src/replica/upload-buffers.ts";
@@ -62,7 +62,7 @@ test.each([1, 0])(
 );
 
 test("cuts give the digest of each message, wherever the buffers end", async () => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(fc.stringMatching(/^[a|b]{1,9}$/)),
     fc.constantFrom(0, MIB),
     async (pieces, size) => {

@@ -1,5 +1,5 @@
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CrcKind } from "../../../src/core/hashing/crc.ts";
 import { combineCrcs } from "../../../src/s3/content/combine-crcs.ts";
 
@@ -25,7 +25,7 @@ it("computes the same CRC as zlib, however the bytes of several uploads are divi
     fc.tuple(fc.nat(2), fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.constant(Buffer.alloc(40_001, "abc")))),
   );
   await fc.assert(
-    fc.asyncProperty(sent, async (pieces) => {
+    fc.property(sent, async (pieces) => {
       const crcs = [0, 1, 2].map(() => kind.create());
       for (const [upload, piece] of pieces) crcs[upload]?.update(piece);
       const bytesOf = (i: number) => Buffer.concat(pieces.flatMap(([upload, piece]) => (upload === i ? [piece] : [])));
@@ -39,7 +39,7 @@ const crcOf = (text: string | Uint8Array) => Buffer.from(crc32(text).toString(16
 
 it("computes the CRC of joined parts from their CRCs", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.string(), { minLength: 1 }), async (parts) => {
+    fc.property(fc.array(fc.string(), { minLength: 1 }), async (parts) => {
       const known = parts.map((part) => ({ bytes: crcOf(part), sizeBytes: Buffer.byteLength(part) }));
       expect(await combineCrcs(CRC32.polynomial, known)).toEqual(crcOf(parts.join("")));
     }),

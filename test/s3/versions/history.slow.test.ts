@@ -96,7 +96,7 @@ describe("versions", () => {
     const made: string[] = [];
     for (const name of ["a", "a", "a", "b/1", "b/2", "c", "c"]) made.push(await put("x", { Key: name }));
     const seen: unknown[] = [];
-    for (let markers: object | null = {}; markers; ) {
+    for (let markers: object | null = {}; markers;) {
       const page: ListObjectVersionsOutput = await writer.listObjectVersions({
         Bucket,
         MaxKeys: 2,

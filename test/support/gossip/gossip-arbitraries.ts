@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { PacketMessage, PushNodeState, StreamMessage } from "../../../src/gossip/wire/messages.ts";
 
 const u16 = fc.integer({ min: 0, max: 0xffff });

@@ -3,13 +3,7 @@ import type { Answer, Machine } from "./machine.ts";
 export const BUCKET = "/docs";
 
 export type Violation =
-  | "loss"
-  | "false 404"
-  | "second winner"
-  | "outage"
-  | "wrong members"
-  | "written below a mount point"
-  | "no progress";
+  "loss" | "false 404" | "second winner" | "outage" | "wrong members" | "written below a mount point" | "no progress";
 
 /** Records the acknowledged writes, and checks every later answer against them. No object is overwritten or deleted. */
 export class Ledger {

@@ -31,7 +31,7 @@ export async function changeFilesUnderFaults(
   try {
     const running = clients.map((client) => client.run());
     const disks = new Disks();
-    for (const end = performance.now() + seconds * 1_000; performance.now() < end; ) {
+    for (const end = performance.now() + seconds * 1_000; performance.now() < end;) {
       const node = cluster.node(Math.floor(random.next() * 3));
       const fault = random.next() < 0.4 ? "killed" : random.next() < 0.6 ? "frozen" : disks.next(node);
       faults.set(fault, (faults.get(fault) ?? 0) + 1);

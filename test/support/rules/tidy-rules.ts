@@ -60,7 +60,9 @@ const MAX_LINE_CHARS = 120;
 
 /** Checks what the linter cannot check in src/: forbidden calls, names, long functions and long comment lines. */
 export function tidyViolations(files: readonly SourceFile[]): string[] {
-  return files.flatMap((file) => [...banned(file), ...badNames(file), ...longFunctions(file), ...longComments(file)]);
+  return files.flatMap((file) =>
+    [banned, badNames, longFunctions, longComments, unawaitedProperties].flatMap((rule) => rule(file)),
+  );
 }
 
 function banned({ path, text }: SourceFile): string[] {
@@ -106,6 +108,11 @@ function longComments({ path, text }: SourceFile): string[] {
   return text
     .split("\n")
     .flatMap((line, i) => (isTooLong(line) ? `${path}:${i + 1}: wrap the comment at column ${MAX_LINE_CHARS}` : []));
+}
+
+/** fast-check is asynchronous, so a test that does not wait for it passes whatever the property finds. */
+function unawaitedProperties({ path, text }: SourceFile): string[] {
+  return text.split("\n").flatMap((line, i) => (/^\s*fc\.assert\(/.test(line) ? `${path}:${i + 1}: await it` : []));
 }
 
 /** Keeps the line numbers. */

@@ -304,7 +304,7 @@ async function neverStored(cluster: SimCluster): Promise<void> {
   const key = keyOfBytes(Buffer.from("never stored"));
   const end = cluster.time.nowMs + NEVER_STORED_MAX_MS;
   for (const run of cluster.running()) {
-    for (let code = ""; code !== "NOT_FOUND"; ) {
+    for (let code = ""; code !== "NOT_FOUND";) {
       void run.blobs.get.open(key).catch((error: unknown) => {
         code = error instanceof CaskError ? error.code : String(error);
       });

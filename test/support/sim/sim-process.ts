@@ -170,7 +170,7 @@ export class SimProcess {
   private space(path: string): object {
     this.disk.find(path, "statfs");
     const [blocks, free] = [this.disk.totalBytes, this.disk.freeBytes].map((bytes) => Math.floor(bytes / BLOCK_BYTES));
-    return { bsize: BLOCK_BYTES, blocks, bfree: free, bavail: free };
+    return { bsize: BLOCK_BYTES, frsize: BLOCK_BYTES, blocks, bfree: free, bavail: free };
   }
 }
 
@@ -222,7 +222,7 @@ class SimHandle {
 
   async writeFile(data: string | Uint8Array): Promise<void> {
     const bytes = Buffer.from(data as Uint8Array);
-    for (let done = 0; done < bytes.length; ) done += (await this.write(bytes, done)).bytesWritten;
+    for (let done = 0; done < bytes.length;) done += (await this.write(bytes, done)).bytesWritten;
   }
 
   stat(kinds?: Kinds) {

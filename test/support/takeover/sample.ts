@@ -200,7 +200,7 @@ const COMPARED =
 /** Lists in pages of three, so that version ids serve as markers. */
 export async function versionsOf({ s3 }: Pick<Server, "s3">, Bucket: string) {
   const all = [];
-  for (let marker: object | undefined = {}; marker; ) {
+  for (let marker: object | undefined = {}; marker;) {
     const page: ListObjectVersionsOutput = await s3.listObjectVersions({ Bucket, MaxKeys: 3, ...(marker as object) });
     all.push(...(page.Versions ?? []), ...(page.DeleteMarkers ?? []));
     marker = page.IsTruncated

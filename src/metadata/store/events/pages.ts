@@ -120,7 +120,7 @@ interface StampedId {
 }
 
 function* eventsIn(db: SqliteFile, { bucket, after: begin, last }: Range): Generator<ObjectEvent, undefined> {
-  for (let after: string | undefined = begin; after !== undefined; ) {
+  for (let after: string | undefined = begin; after !== undefined;) {
     const found: StampedId[] = db.all<StampedId>(NEXT, bucket, after, last, STEP_COUNT);
     for (const { stamp, id } of found) {
       const row = rowOf(db, id);

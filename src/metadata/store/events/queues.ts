@@ -74,7 +74,7 @@ export function eventSources(db: SqliteFile): string[] {
   const sources = new Set<string>();
   const end = after(RULES) as string;
   // The rules of all buckets may not fit into memory.
-  for (let from = RULES; from !== end; ) {
+  for (let from = RULES; from !== end;) {
     const pageEnd = recordPageEnd(db, from, end);
     for (const { name } of recordEntries(db, from, pageEnd)) sources.add(name.slice(RULES.length));
     from = pageEnd;

@@ -85,7 +85,7 @@ export class Comparison {
   /** Returns the ETags by path. */
   private async list(bucket: string): Promise<Map<string, string>> {
     const etags = new Map<string, string>();
-    for (let after = "", isTruncated = true; isTruncated; ) {
+    for (let after = "", isTruncated = true; isTruncated;) {
       const path = `/${bucket}?list-type=2&start-after=${encodeURIComponent(after)}`;
       const page = (await this.get(this.host.root, path)).body.toString();
       for (const [, key = "", etag = ""] of page.matchAll(/<Key>(.*?)<\/Key>.*?<ETag>.*?([0-9a-f]{32})/g)) {

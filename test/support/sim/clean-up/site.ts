@@ -79,7 +79,7 @@ export class Site {
       return reconcile.caughtUp && reconcile.missingCopies === 0 && repair.waiting + repair.retries === 0;
     };
     const deadlineMs = this.cluster.time.nowMs + REST_MAX_MS;
-    for (let calmCount = 0; calmCount < 3; ) {
+    for (let calmCount = 0; calmCount < 3;) {
       if (this.cluster.time.nowMs > deadlineMs) throw new Violation("the cluster does not come to rest");
       await this.cluster.pass(10_000);
       calmCount = this.members.every(isAtRest) ? calmCount + 1 : 0;

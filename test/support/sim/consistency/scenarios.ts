@@ -54,7 +54,7 @@ export async function runScenario(name: ScenarioName, seed: number): Promise<Sim
   for (const host of cluster.hosts) Object.assign(host, { startAtMs: random.next() * 500, wallOffsetMs: 0 });
   await cluster.pass(8_000);
   const endMs = cluster.time.nowMs + RUN_MS;
-  for (let strikeMs = cluster.time.nowMs + 1_000; cluster.time.nowMs < endMs; ) {
+  for (let strikeMs = cluster.time.nowMs + 1_000; cluster.time.nowMs < endMs;) {
     await race(cluster, clients, scenario, random);
     if (cluster.time.nowMs < strikeMs) continue;
     strike(cluster, faults, scenario);

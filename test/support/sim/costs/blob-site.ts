@@ -85,7 +85,7 @@ export class BlobSite {
       return reconcile.caughtUp && reconcile.missingCopies === 0 && repair.waiting === 0;
     };
     const deadlineMs = this.cluster.time.nowMs + 3_600_000;
-    for (let calmCount = 0; calmCount < 2; ) {
+    for (let calmCount = 0; calmCount < 2;) {
       if (this.cluster.time.nowMs > deadlineMs) throw new Error("the cluster does not come to rest");
       await this.cluster.pass(20_000);
       calmCount = this.cluster.running().every(isAtRest) ? calmCount + 1 : 0;
