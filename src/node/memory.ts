@@ -36,6 +36,9 @@ export function fitProcess(config: Config): void {
 
 /** Must be called once the node serves. */
 export function fitHeap(): void {
+  // If many requests wait at one collection, V8 concludes that their objects live long, and allocates those of all
+  // later requests in the old generation. From there they keep whole requests alive until a full collection.
+  setFlagsFromString("--no-allocation-site-pretenuring");
   setHeapGrowth();
   if (hasFlag("--max-semi-space-size")) letYoungGenerationGrow();
   else letYoungGenerationGrowTo(memorySizes().semiSpaceBytes);

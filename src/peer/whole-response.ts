@@ -29,7 +29,7 @@ export async function wholeAnswer(
 class Gathering implements Dispatcher.DispatchHandler {
   readonly answer = Promise.withResolvers<WholeAnswer>();
   private readonly options: WholeAnswerOptions;
-  private readonly onAbort: () => void;
+  private readonly onAbort = () => this.giveUp(this.options.signal.reason);
   private controller: Dispatcher.DispatchController | undefined;
   private statusCode = 0;
   private headers: WholeAnswer["headers"] = {};
@@ -39,7 +39,6 @@ class Gathering implements Dispatcher.DispatchHandler {
   constructor(options: WholeAnswerOptions) {
     const { signal } = options;
     this.options = options;
-    this.onAbort = () => this.giveUp(signal.reason);
     signal.addEventListener("abort", this.onAbort, { once: true });
   }
 

@@ -167,7 +167,9 @@ export class Inventory implements Backend {
   async stage(sizeHint?: number): Promise<Stage> {
     const stage = await this.inner.stage(sizeHint);
     const commit = stage.commit.bind(stage);
-    stage.commit = (key) => this.commit(key, commit, stage.sizeBytes);
+    // Assigned as a literal, the function would be allocated in the old generation, and keep the bytes alive.
+    const commitAndNote = (key: Key) => this.commit(key, commit, stage.sizeBytes);
+    stage.commit = commitAndNote;
     return stage;
   }
 

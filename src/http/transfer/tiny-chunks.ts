@@ -36,7 +36,7 @@ export function joinTinyChunks(req: IncomingMessage, clock: Clock): void {
     push.call(req, bytes);
   };
 
-  req.push = (chunk: Buffer | null) => {
+  const pushJoined = (chunk: Buffer | null) => {
     if (chunk === null || chunk.length >= TINY_BELOW_BYTES || ++tinyCount <= UNJOINED_COUNT) {
       flush();
       return push.call(req, chunk);
@@ -47,4 +47,7 @@ export function joinTinyChunks(req: IncomingMessage, clock: Clock): void {
     joinedBytes += chunk.copy(joined, joinedBytes);
     return req.readableLength < req.readableHighWaterMark;
   };
+  // V8 allocates a function in the old generation if its literal is assigned to a property. The request and its body
+  // would then survive until a full collection.
+  req.push = pushJoined;
 }
