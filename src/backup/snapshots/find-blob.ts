@@ -36,7 +36,7 @@ export async function findSnapshotWithBlob(target: Target, key: Key, query: Blob
     throw new CaskError(
       "PRECONDITION_FAILED",
       `nothing was restored, because the backup has a ban of ${key}: an operator has deleted it. ` +
-        "To restore it anyway, choose a state from before the ban with --at or --snapshot",
+        "To restore it anyway, or if that ban has been lifted since, choose a state from before the ban with --at or --snapshot",
     );
   }
   return found;

@@ -6,8 +6,9 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
 import { SystemClock } from "../../core/async/clock.ts";
+import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError } from "../../core/errors.ts";
-import { KIB, MIB } from "../../core/limits.ts";
+import { KIB, MIB, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { Allowance, type Claim, noMemory, type Release } from "../../core/memory/allowance.ts";
 import { memorySizes, WAITING_UPLOAD_BYTES } from "../../core/memory/budget.ts";
 import { containerRoomBytes } from "../../core/memory/container.ts";
@@ -29,8 +30,10 @@ const FRACTIONS: Readonly<Record<Sender, number>> = { client: 1, stranger: 0.25,
 const USES = {
   /** The body of a small upload, or of a request from another node. */
   upload: { freeBytes: 4 * KIB },
-  /** The buffers of a large replica that another node sends. */
+  /** The buffers of a replica that another node sends. */
   replica: { freeBytes: 64 * KIB },
+  /** The same for a large one, which may keep them for minutes on a narrow link. */
+  largeReplica: { freeBytes: 0 },
   /** The bytes of a document, such as a list of objects to delete. */
   body: { freeBytes: 4 * KIB },
   /** A document once it is parsed, with the work on its items. */
@@ -261,15 +264,24 @@ export function holdPass(req: Request): Promise<Release> | undefined {
  * Must be awaited before a replica from another node is read. Its sender has admitted the upload already, and limits
  * what it sends at once. But many senders add up, so they take turns while this node's container has little room.
  */
-export function holdReplica(req: Request, sizeBytes = REPLICA_BYTES): Promise<Release> | undefined {
+export function holdReplica(req: Request, sizeBytes = Number.POSITIVE_INFINITY): Promise<Release> | undefined {
   if (roomBytes() >= REPLICAS_TAKE_TURNS_BELOW_BYTES) return undefined;
   let last = { bytesRead: -1, atMs: 0 };
   const isStalled = () => {
     const { bytesRead } = req.socket;
-    if (bytesRead !== last.bytesRead) last = { bytesRead, atMs: clock.nowMs() };
+    // While the disk is slow, the socket is paused, which is not the sender's fault.
+    if (bytesRead !== last.bytesRead || req.readableLength > 0) last = { bytesRead, atMs: clock.nowMs() };
     return clock.nowMs() >= last.atMs + REPLICA_STALL_MS;
   };
-  return holdMemory(req, "replica", Math.min(sizeBytes, REPLICA_BYTES), { isStalled, cancel: () => req.destroy() });
+  const use = sizeBytes <= WHOLE_BLOB_MAX_BYTES ? "replica" : "largeReplica";
+  const begunMs = clock.nowMs();
+  const turn = holdMemory(req, use, Math.min(sizeBytes, REPLICA_BYTES), { isStalled, cancel: () => req.destroy() });
+  return turn?.catch((error: unknown) => {
+    // Slow transfers are no burst. At most one queue of requests gets here at a time, and there is room for that.
+    const hasWaitedInVain = clock.nowMs() - begunMs >= WAIT_MAX_MS;
+    if (!hasWaitedInVain || isContainerShort()) throw error;
+    return () => undefined;
+  });
 }
 
 /** For a request that goes on for a long time, under a limit of its own. */

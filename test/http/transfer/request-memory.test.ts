@@ -117,9 +117,10 @@ test("replicas from other nodes take turns only while the container has little r
   };
   const sender = await request("node");
   await withRoom(100 * MIB);
-  await holdMemory(sender.req, "replica", memorySizes().requestBytes);
+  await holdMemory(sender.req, "largeReplica", memorySizes().requestBytes);
   const turn = holdReplica((await request("node")).req, 5 * MIB) as Promise<unknown>;
   expect(await isPending(turn)).toBe(true);
+  await holdReplica((await request("node")).req, MIB); // a small one does not wait behind large ones
 
   await withRoom(1_000 * MIB);
   expect(holdReplica((await request("node")).req, 5 * MIB)).toBeUndefined();

@@ -25,7 +25,8 @@ export class CollectedBlobs {
   /**
    * Returns those of up to HAS_KEYS_MAX_COUNT blobs that are missing because a clean-up has deleted them, and not
    * because they were stored again and then lost. A node drops its tombstone when it stores the blob. So, as for a 404,
-   * fewer members than an upload has replicas may lack theirs, whether they are silent, removed, or have a new disk.
+   * fewer members than an upload has replicas may lack theirs, whether they are silent, removed, new, or have a new
+   * disk. And none of those may know that it has lost a replica.
    */
   async among(keys: readonly Key[], signal: AbortSignal): Promise<Set<Key>> {
     const { nodes, leastReplicas } = this.options.view();
@@ -34,7 +35,10 @@ export class CollectedBlobs {
       const all = [...statuses.values()];
       const last = lastTombstoneIn(statuses);
       if (!last || all.some(isPresent)) continue;
-      const doubtCount = last.memberCount - all.filter(({ tombstone }) => tombstone?.run === last.run).length;
+      const doubtful = all.filter(({ tombstone }) => tombstone?.run !== last.run);
+      if (doubtful.some((status) => status.state === "unknown" && status.wasStored)) continue;
+      const tombstoneCount = all.length - doubtful.length;
+      const doubtCount = Math.max(last.memberCount, nodes.length) - tombstoneCount;
       const silentCount = nodes.length - all.filter(lacks).length;
       if (Math.max(doubtCount, silentCount) < leastReplicas) collected.add(key);
     }
