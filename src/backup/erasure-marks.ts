@@ -43,7 +43,7 @@ export function precedesErasure({ erasures = [] }: Pick<Header, "erasures">, mar
 export async function markErasure(target: Target): Promise<void> {
   const former = await listErasureMarks(target);
   async function* text() {
-    yield Buffer.from("cask backup erase has changed the snapshots that don't name this file\n");
+    yield Buffer.from("An erasure has changed the snapshots that don't name this file\n");
   }
   await target.put(MARK_PREFIX + new SystemRandom().hex(ID_BYTES), text());
   for (const mark of former) await target.delete(MARK_PREFIX + mark);

@@ -31,6 +31,8 @@ const ADVISED_COMMANDS = [
   "cask lost",
   "cask restore",
   "cask restore TARGET sha1:…",
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: as the source has it
+  "cask rm ${key}",
 ];
 const MESSAGE_SOURCES = ["src/backup/**/*.ts", "src/cli/backup*.ts", "src/serving/status/health/backup-notices.ts"];
 /** These strings in the sources only look like commands. */
@@ -77,6 +79,26 @@ test("messages advise no command that this file leaves out", () => {
   }
   for (const purpose of ENCRYPTION_PURPOSES) advised.delete(purpose);
   expect([...advised].sort()).toEqual(ADVISED_COMMANDS);
+});
+
+test("the advice for a blob that only the backup bans lets the restore succeed", async () => {
+  const file = join(folder, "leaked.txt");
+  writeFileSync(file, "leaked");
+  const store = async (server: Server) =>
+    /sha1:\w{40}/.exec(await succeeding(server, `cask put --by-hash ${file}`))?.[0];
+  const first = await Server.start(CASK, join(folder, "first"));
+  const key = await store(first);
+  await succeeding(first, `cask rm ${key}`);
+  await backUpOnce(first);
+  await first.stop();
+
+  const second = await Server.start(CASK, join(folder, "second"));
+  await store(second);
+  const { code, output } = await inShell(second, `cask restore ${target}`);
+  expect(code).toBe(1);
+  await succeeding(second, commandIn(output, "cask rm"));
+  await succeeding(second, `cask restore ${target}`);
+  expect((await inShell(second, `cask get ${key} -`)).code).toBe(1);
 });
 
 test("the advice for an encrypted target sends no plaintext, and brings back a lost key file", async () => {
