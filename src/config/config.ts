@@ -3,7 +3,7 @@ import { customCleanEnv, EnvMissingError } from "envalid";
 import { CaskError } from "../core/errors.ts";
 import { sizesFor } from "../core/memory/budget.ts";
 import { readEnvironment } from "./environment.ts";
-import { weakenedLogin } from "./index-login.ts";
+import { unsupportedLogin } from "./index-login.ts";
 import { formerLocalSecrets } from "./local-secret.ts";
 import { budgetOf } from "./memory-setting.ts";
 import { processVariables } from "./process-variables.ts";
@@ -70,7 +70,7 @@ export function loadConfig(variables: Environment, origins: Environment = {}): L
         ...conflicts(values as Partial<Values>),
         ...unknownNames(env),
         ...misreadSettings(env),
-        ...weakenedLogin(env),
+        ...unsupportedLogin((values as Partial<Values>).CASK_INDEX, env),
       ];
       report(
         [...problems.values(), ...invalid(others, env), ...together].map((problem) => withOrigins(problem, origins)),

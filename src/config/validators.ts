@@ -248,7 +248,7 @@ export const path = validator((text) => {
 
 export const database = validator((text) => {
   const isFile = !/^\w+:/.test(text);
-  const isPostgres = /^postgres(ql)?:\/\/./.test(text) && URL.canParse(text);
+  const isPostgres = /^postgres(ql)?:\/\/./.test(text); // `unsupportedLogin` checks the rest
   if (isFile || isPostgres) return text;
   throw new Error("expected postgres://USER:PASSWORD@HOST/DATABASE, or the path of a SQLite file");
 });

@@ -1,4 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
+import { processVariables } from "../config/process-variables.ts";
+import { trustedAuthorities } from "../config/trust.ts";
 import type { Clock } from "../core/async/clock.ts";
 import { Worker } from "../core/async/worker.ts";
 import type { Key } from "../core/key.ts";
@@ -9,6 +11,7 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { ForegroundLoad } from "../repair/foreground-load.ts";
 import { describeReplica } from "../replica/describe.ts";
 import type { Source } from "../sql-index/feed.ts";
+import { isPostgres } from "../sql-index/postgres-address.ts";
 import { isoTime, SqlIndex } from "../sql-index/sql-index.ts";
 import { checksumOfParts, type NodeState } from "../sql-index/tables.ts";
 import type { Inventory } from "../storage/inventory.ts";
@@ -29,6 +32,8 @@ export interface SqlIndexDependencies extends Required<NodeDependencies> {
   readonly metastore: MetadataStore;
   readonly objectLayer: { readonly replicator: Pick<Replicator, "provides"> };
   readonly foreground: ForegroundLoad;
+  /** Undefined without CASK_SSL_CA. */
+  readonly authorities: readonly string[] | undefined;
 }
 
 /** Connects the index with what it copies. Null without CASK_INDEX. */
@@ -39,12 +44,15 @@ export function buildIndex({
   metastore,
   objectLayer,
   foreground,
+  authorities,
   ...parts
 }: SqlIndexDependencies) {
   if (config.CASK_INDEX === undefined) return null;
   const { cluster } = members;
   const index = new SqlIndex({
     url: config.CASK_INDEX,
+    env: { ...processVariables() },
+    authorities: isPostgres(config.CASK_INDEX) ? (authorities ?? trustedAuthorities(undefined)) : undefined,
     replicas: replicaSource(replicas.backend),
     files: fileSource(metastore, objectLayer.replicator),
     self: () => ({

@@ -1,6 +1,8 @@
 import { statSync } from "node:fs";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
+import type { Client } from "pg";
 import { messageOf } from "../core/errors.ts";
+import { connectionStringsOf, isPostgres } from "./postgres-address.ts";
 
 export type Row = Readonly<Record<string, unknown>>;
 
@@ -14,12 +16,8 @@ export interface Database {
   readonly beginAlone: string;
 }
 
-export function openDatabase(url: string): Promise<Database> {
-  return isPostgres(url) ? openPostgres(url) : openSqlite(url);
-}
-
-function isPostgres(url: string): boolean {
-  return /^postgres(ql)?:\/\//.test(url);
+export function openDatabase(url: string, env: NodeJS.ProcessEnv = {}): Promise<Database> {
+  return isPostgres(url) ? openPostgres(url, env) : openSqlite(url);
 }
 
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -30,21 +28,8 @@ const BUSY_TIMEOUT_MS = 5_000;
 /** Any number that other programs hardly use for an advisory lock. */
 const LOCK = 1_667_331_947;
 
-async function openPostgres(url: string): Promise<Database> {
-  const { Client } = await import("pg").then(
-    (module) => module.default,
-    (error: unknown) => {
-      throw new Error(`PostgreSQL needs the package pg (run: npm install pg): ${messageOf(error)}`);
-    },
-  );
-  const client = new Client({
-    connectionString: withLibpqModes(url),
-    application_name: "cask",
-    connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
-    keepAlive: true,
-  });
-  client.on("error", () => undefined); // the connection was lost: the next query rejects
-  await client.connect();
+async function openPostgres(url: string, env: NodeJS.ProcessEnv): Promise<Database> {
+  const client = await connectToFirst(connectionStringsOf(url, env));
   return {
     beginAlone: `BEGIN; SELECT pg_advisory_xact_lock(${LOCK})`,
     async run(sql) {
@@ -56,9 +41,32 @@ async function openPostgres(url: string): Promise<Database> {
   };
 }
 
-/** By default, pg also verifies the certificate with `sslmode=require`, unlike PostgreSQL's own programs. */
-function withLibpqModes(url: string): string {
-  return /[?&]sslmode=(prefer|require)\b/.test(url) ? `${url}&uselibpqcompat=true` : url;
+/** Rejects with the reasons of all attempts, as `psql` reports them. */
+async function connectToFirst(connectionStrings: readonly string[]): Promise<Client> {
+  const pg = await import("pg").then(
+    (module) => module.default,
+    (error: unknown) => {
+      throw new Error(`PostgreSQL needs the package pg (run: npm install pg): ${messageOf(error)}`);
+    },
+  );
+  const reasons = new Set<string>();
+  for (const connectionString of connectionStrings) {
+    const client = new pg.Client({
+      connectionString,
+      application_name: "cask",
+      connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+      keepAlive: true,
+    });
+    client.on("error", () => undefined); // the connection was lost: the next query rejects
+    try {
+      await client.connect();
+      return client;
+    } catch (error) {
+      reasons.add(messageOf(error));
+      await client.end();
+    }
+  }
+  throw new Error([...reasons].join("; then: "));
 }
 
 async function openSqlite(path: string): Promise<Database> {

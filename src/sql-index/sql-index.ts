@@ -2,7 +2,7 @@ import type { Clock } from "../core/async/clock.ts";
 import type { StepResult } from "../core/async/worker.ts";
 import { Feed, type Source } from "./feed.ts";
 import type { Kind, NodeRow, NodeState, Written } from "./tables.ts";
-import { IndexThread } from "./thread.ts";
+import { type IndexLogin, IndexThread } from "./thread.ts";
 
 /** Ids that are compared or written together. */
 const BATCH_COUNT = 2_000;
@@ -13,9 +13,7 @@ const UPDATE_EVERY_MS = 30_000;
 /** After this time without a batch of the node that writes objects, another one does so. */
 const SILENT_MS = 3 * UPDATE_EVERY_MS;
 
-export interface SqlIndexOptions {
-  /** CASK_INDEX. */
-  readonly url: string;
+export interface SqlIndexOptions extends IndexLogin {
   readonly replicas: Source;
   readonly files: Source;
   readonly self: () => Omit<NodeRow, "updated">;
@@ -47,7 +45,8 @@ export class SqlIndex {
 
   constructor(options: SqlIndexOptions) {
     this.options = options;
-    this.thread = new IndexThread(options.url, options.clock);
+    const { url, env = {}, authorities } = options;
+    this.thread = new IndexThread({ url, env, authorities }, options.clock);
     this.replicas = new Feed(options.replicas);
     this.files = new Feed(options.files);
   }

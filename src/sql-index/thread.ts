@@ -13,6 +13,15 @@ export interface IndexCall {
 
 export type IndexResult = { readonly value: unknown } | { readonly error: string };
 
+export interface IndexLogin {
+  /** CASK_INDEX. */
+  readonly url: string;
+  /** The variables with which PostgreSQL's clients complete an address. */
+  readonly env?: NodeJS.ProcessEnv;
+  /** The trusted certificate authorities. Each new connection takes those that the list has then. */
+  readonly authorities?: readonly string[] | undefined;
+}
+
 const ENTRY = programModule("sql-index/thread-entry");
 
 /** Limits each call, because a database may stop without closing its connections. */
@@ -23,12 +32,12 @@ const CALL_TIMEOUT_MS = 30_000;
  * to read. After an error or a timeout the thread ends, and the next call starts a new one.
  */
 export class IndexThread {
-  private readonly url: string;
+  private readonly login: IndexLogin;
   private readonly clock: Clock;
   private thread: Thread<IndexCall, IndexResult> | undefined;
 
-  constructor(url: string, clock: Clock) {
-    this.url = url;
+  constructor(login: IndexLogin, clock: Clock) {
+    this.login = login;
     this.clock = clock;
   }
 
@@ -38,7 +47,7 @@ export class IndexThread {
     name: K,
     ...args: Parameters<IndexTables[K]>
   ): Promise<Awaited<ReturnType<IndexTables[K]>>> {
-    this.thread ??= new Thread(ENTRY, this.url);
+    this.thread ??= new Thread(ENTRY, this.login);
     const answer = this.thread.ask({ name, args });
     const late = () => new Error(`the database of the index did not answer within ${CALL_TIMEOUT_MS / 1_000} s`);
     try {

@@ -49,8 +49,8 @@ test("PostgreSQL gets the values of a query and the lock of all versions, and it
       .mockRejectedValue("lost"),
   };
   const make = jest.spyOn(pg, "Client").mockImplementation(() => client as never);
-  const connectionString = "postgres://127.0.0.1:1/cask";
-  const db = await openDatabase(connectionString);
+  const db = await openDatabase("postgres://127.0.0.1:1/cask");
+  const connectionString = "postgres://:@127.0.0.1:1/cask?host=127.0.0.1&sslmode=prefer&uselibpqcompat=true";
   expect(await db.query("SELECT $1", 1)).toEqual([{ a: 1 }]);
   await expect(db.run(db.beginAlone)).rejects.toBe("lost");
   expect(client.query.mock.calls).toEqual([["SELECT $1", [1]], ["BEGIN; SELECT pg_advisory_xact_lock(1667331947)"]]);

@@ -157,7 +157,7 @@ test("a database that is silent for 30 seconds is disconnected", async () => {
   const close = slow();
   jest.spyOn(Thread.prototype, "ask").mockImplementation(() => clock.sleep(1e6));
   jest.spyOn(Thread.prototype, "close").mockImplementation(close);
-  const thread = new IndexThread("", clock);
+  const thread = new IndexThread({ url: "" }, clock);
   const calling = whileBlocked(close, () => thread.call(signal, "nodes"));
   await Promise.all([expect(calling).rejects.toThrow("within 30 s"), clock.advance(30_000)]);
   await thread.close();

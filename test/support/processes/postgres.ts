@@ -22,6 +22,12 @@ export const whyNoPostgres = spawnSync(join(BIN, "postgres"), ["--version"]).err
     ? "there is no user postgres to run PostgreSQL"
     : null;
 
+/** Returns what `psql` prints for a query, or null if it does not connect. */
+export function psql(address: string, sql: string, env: NodeJS.ProcessEnv): string | null {
+  const { status, stdout } = spawnSync(join(BIN, "psql"), ["-XAtw", address, "-c", sql], { env, encoding: "utf8" });
+  return status === 0 ? stdout.trim() : null;
+}
+
 function idsOf(name: string): { uid: number; gid: number } | null {
   const [uid, gid] = ["-u", "-g"].map((flag) => spawnSync("id", [flag, name], { encoding: "utf8" }).stdout.trim());
   return uid && gid ? { uid: Number(uid), gid: Number(gid) } : null;
@@ -30,8 +36,9 @@ function idsOf(name: string): { uid: number; gid: number } | null {
 /** A PostgreSQL server on loopback with its data in a temporary folder. */
 export class PostgresServer {
   readonly url: string;
-  private readonly folder: string;
-  private readonly port: number;
+  /** Has the socket. */
+  readonly folder: string;
+  readonly port: number;
   private child: ChildProcess | undefined;
 
   private constructor(folder: string, port: number) {
@@ -77,6 +84,22 @@ export class PostgresServer {
     await until("PostgreSQL answers", async () => (await this.query("SELECT 1")).length === 1);
   }
 
+  /** Restarts the server, with TLS if it gets a certificate. `admits` is the type of its rule in pg_hba.conf. */
+  async restartWith(admits: "host" | "hostssl" | "hostnossl", tls?: { cert: string; key: string }): Promise<void> {
+    await this.stop();
+    const files = {
+      "pg_hba.conf": `local all all trust\n${admits} all all 127.0.0.1/32 scram-sha-256\n`,
+      "postgresql.auto.conf": `ssl = ${tls ? "on" : "off"}\n`,
+      "server.crt": tls?.cert ?? "",
+      "server.key": tls?.key ?? "",
+    };
+    for (const [name, text] of Object.entries(files)) {
+      await writeFile(join(this.data, name), text, { mode: 0o600 });
+      if (user?.uid !== undefined && user.gid !== undefined) await chown(join(this.data, name), user.uid, user.gid);
+    }
+    await this.resume();
+  }
+
   /** `SIGINT` ends all connections first, `SIGQUIT` is like a crash. */
   async stop(signal: "SIGINT" | "SIGQUIT" = "SIGINT"): Promise<void> {
     const { child } = this;
@@ -112,7 +135,7 @@ export class PostgresServer {
   }
 
   async query(sql: string): Promise<Record<string, unknown>[]> {
-    const client = new Client({ connectionString: this.url });
+    const client = new Client({ connectionString: `${this.url}?host=${this.folder}` });
     await client.connect();
     try {
       return (await client.query(sql)).rows;
