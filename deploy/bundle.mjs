@@ -15,6 +15,7 @@ const EXTERNAL = [
   "highwayhasher", // finds native code beside its own file
   // The S3 SDK is large and seldom used, and V8 keeps the whole source of a bundle in memory.
   "@aws-sdk/client-s3",
+  "@aws-sdk/credential-provider-node",
   "@aws-sdk/lib-storage",
   "@smithy/core/config",
 ];

@@ -50,7 +50,7 @@ export interface S3TargetOptions extends TargetOptions {
   readonly clock?: Clock;
 }
 
-/** Backups in a bucket. The SDK finds the credentials, as `aws` does. */
+/** Backups in a bucket. The credentials are found as `aws` finds them. */
 export class S3Target implements Target {
   readonly name: string;
   readonly formerVersions: S3Versions;

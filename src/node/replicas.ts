@@ -55,6 +55,7 @@ export async function buildReplicas(
   const writes = new WriteState({
     ...wiring.writes,
     backend,
+    isInBucket: config.CASK_BACKEND === "s3",
     keepFreeBytes,
     writeable,
     isDraining,

@@ -49,6 +49,8 @@ export interface WriteStateHooks {
 
 export interface WriteStateOptions extends Services, WriteStateHooks {
   readonly backend: Pick<Backend, "space" | "probe" | "lastSentMs">;
+  /** Whether the backend is an S3 bucket, so that no advice is about a disk. */
+  readonly isInBucket?: boolean;
   readonly keepFreeBytes: number;
   readonly writeable: boolean;
   readonly isDraining: () => boolean;
@@ -353,7 +355,7 @@ export class WriteState {
     } catch (error) {
       // `reason` names CASK_KEEP_FREE
       if (this.isLow && hasCode(error, "NO_SPACE")) this.note(null, false);
-      else this.note(reasonOf(error), hangs);
+      else this.note(reasonOf(error, this.options.isInBucket === true), hangs);
     }
   }
 
@@ -404,7 +406,8 @@ const REASONS: Readonly<Record<string, string>> = {
   EDQUOT: "the disk quota of its user is used up. Delete objects, or raise the quota",
 };
 
-function reasonOf(error: unknown): string {
+function reasonOf(error: unknown, isInBucket: boolean): string {
+  if (isInBucket) return `${messageOf(error)}. Check the S3 server, and this node's credentials for its bucket`;
   const code = error instanceof CaskError ? systemCode(error.cause) : undefined;
   return REASONS[code ?? ""] ?? `${messageOf(error)}. Check the disk and how it is mounted`;
 }

@@ -7,7 +7,9 @@ import { retry } from "../../core/async/retry.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
 import { parseXml } from "../../s3/xml.ts";
+import { credentialsAsInAwsCli } from "../../storage/s3/credentials.ts";
 import { shortLine } from "../../takeover/problems.ts";
+import { redirectedServer } from "./redirect.ts";
 
 const ATTEMPTS_COUNT = 4;
 /** A source that says "slow down" gets 12 seconds of pauses, and others 1.4. */
@@ -89,7 +91,7 @@ export class SourceConnection {
     this.clock = clock;
     this.region = region ?? "us-east-1";
     this.agent = new (url.protocol === "https:" ? https : http).Agent({ keepAlive: true });
-    this.sdk = new S3Client({ region: this.region }).config;
+    this.sdk = new S3Client({ region: this.region, credentialDefaultProvider: credentialsAsInAwsCli(clock) }).config;
     this.signer = this.sdk.signer();
   }
 
@@ -151,8 +153,10 @@ export class SourceConnection {
     const code = field("Code");
     if (code === "AuthorizationHeaderMalformed") this.region = field("Region") || this.region;
     const reason = code === "" ? "" : ` ${code} (${field("Message")})`;
-    const endpoint = status < 400 && (field("Endpoint") || response.headers.location);
-    const advice = endpoint ? `. It redirects to ${endpoint}: import from that server` : "";
+    const [bucket = ""] = request.path.split("/");
+    const redirect = { from: this.url, bucket, endpoint: field("Endpoint"), headers: response.headers };
+    const server = status < 400 ? redirectedServer(redirect) : undefined;
+    const advice = server ? `. It redirects to ${server.host}: import from ${server.origin}` : "";
     throw new SourceError(`the source answered ${status}${reason}${advice}`, status, code);
   }
 

@@ -5,6 +5,7 @@ import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
 import { retry } from "../../core/async/retry.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
+import { credentialsAsInAwsCli } from "./credentials.ts";
 import { BadAnswer, isRefusal, mayStillHappen } from "./errors.ts";
 import { sendInPieces } from "./send-in-pieces.ts";
 import type { S3RequestKind, S3Traffic } from "./usage.ts";
@@ -15,7 +16,7 @@ export interface S3Location {
   readonly region: string | undefined;
   readonly endpoint: string | undefined;
   readonly forcePathStyle: boolean;
-  /** Undefined: the SDK searches for them (environment, files, the machine's role). */
+  /** Undefined: they are found as `aws` finds them (environment, files, the machine's role). */
   readonly credentials: { readonly accessKeyId: string; readonly secretAccessKey: string } | undefined;
 }
 
@@ -193,7 +194,7 @@ function watchResponses(client: S3Client, onProgress: (signal: object) => void):
   };
 }
 
-function clientConfig({ place, connectMs = CONNECT_MS, regionLookup }: S3ConnectionOptions): S3ClientConfig {
+function clientConfig({ place, connectMs = CONNECT_MS, regionLookup, clock }: S3ConnectionOptions): S3ClientConfig {
   const { region, endpoint, forcePathStyle, credentials } = place;
   const config: S3ClientConfig = {
     forcePathStyle,
@@ -206,6 +207,7 @@ function clientConfig({ place, connectMs = CONNECT_MS, regionLookup }: S3Connect
       httpsAgent: { maxSockets: SOCKETS_MAX_COUNT, keepAlive: true },
     },
     logger: SILENT,
+    credentialDefaultProvider: credentialsAsInAwsCli(clock),
   };
   if (credentials) config.credentials = credentials;
   if (endpoint !== undefined) config.endpoint = endpoint;

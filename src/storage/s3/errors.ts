@@ -26,6 +26,8 @@ export function isRefusal(error: unknown): boolean {
   if (error instanceof BadAnswer || retryable !== undefined) return false;
   // The SDK has learned the server's time from this response, and signs the next attempt with it.
   if (fieldsOf(metadata)["clockSkewCorrected"] === true) return false;
+  // The SDK has dropped the expired credentials of a role, and fetches new ones for the next attempt.
+  if (fieldsOf(metadata)["credentialsInvalidated"] === true) return false;
   if (name === "CredentialsProviderError") return true;
   const status = statusOf(error);
   if (status === 501) return true; // The server lacks a feature.
