@@ -107,7 +107,7 @@ async function supervise(machine: OpenMachine, services: Services, isJson: boole
   logBudget(machine.config, services.log);
   const nodeCount = machine.folders.length;
   const servingCount = affordableServingCount(budgetOf(machine.config), { nodeCount, servingCount: SERVING_MAX_COUNT });
-  const driveSockets = openDriveSockets(machine, services.log);
+  const driveSockets = await openDriveSockets(machine, services.log);
   const nodes = planProcesses(machine, servingCount, driveSockets);
   const supervisor: Supervisor = new Supervisor(nodes, {
     ...services,
@@ -180,16 +180,20 @@ function planProcesses(
 }
 
 /** Returns undefined without TLS, or if there is no place for the sockets. Throws BAD_CONFIG if the nodes need them. */
-function openDriveSockets({ config, urls, isNamed }: OpenMachine, log: Logger): DriveSockets | undefined {
+async function openDriveSockets(
+  { config, urls, isNamed }: OpenMachine,
+  log: Logger,
+): Promise<DriveSockets | undefined> {
   if (!config.CASK_SSL_KEY) return undefined;
-  const folder = makeSocketFolder();
+  const folder = await makeSocketFolder();
   if (folder) {
     process.once("exit", () => isPrivateFolder(folder) && rmSync(folder, { recursive: true, force: true }));
     return { folder, urls };
   }
   const problem =
     "neither /dev/shm nor /tmp can hold the sockets between the drives: " +
-    "set TMPDIR to a short path to which only this user can write";
+    "allow Unix sockets (AF_UNIX in RestrictAddressFamilies of systemd), " +
+    "or set TMPDIR to a short path to which only this user can write";
   if (!isNamed) throw cannotStart(problem);
   log.warn({}, `${problem}. Until then, the drives connect with TLS, which is slower`);
   return undefined;

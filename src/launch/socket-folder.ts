@@ -1,4 +1,6 @@
-import { existsSync, mkdtempSync, statSync } from "node:fs";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import type { Clock } from "../core/async/clock.ts";
@@ -13,20 +15,42 @@ const WRITABLE_BY_OTHERS = 0o022;
 const STICKY = 0o1000;
 
 /**
- * Makes the private folder of `DriveSockets`, or returns undefined if there is no place for it. It does not belong on a
+ * Makes the private folder of `DriveSockets`, or returns undefined if sockets work in no place. It does not belong on a
  * drive, because a node would hang together with that drive whenever it connects. Even a container with a read-only
  * file system has /dev/shm.
  */
-export function makeSocketFolder(parents: readonly string[] = ["/dev/shm", tmpdir(), "/tmp"]): string | undefined {
+export async function makeSocketFolder(
+  parents: readonly string[] = ["/dev/shm", tmpdir(), "/tmp"],
+): Promise<string | undefined> {
   for (const parent of parents) {
+    let folder: string | undefined;
     try {
       if (Buffer.byteLength(parent) > PARENT_MAX_BYTES || mayOthersRenameIn(parent)) continue;
-      return mkdtempSync(path.join(parent, "cask-drives-"));
-    } catch (_missingOrReadOnly) {
+      folder = mkdtempSync(path.join(parent, "cask-drives-"));
+      await trySocket(path.join(folder, "try"));
+      return folder;
+    } catch (_unfit) {
       // The next place may do.
+      if (folder) rmSync(folder, { recursive: true, force: true });
     }
   }
   return undefined;
+}
+
+/**
+ * A folder does not prove that sockets work: `RestrictAddressFamilies` of systemd.exec(5), SELinux and some file
+ * systems forbid them.
+ */
+async function trySocket(socketPath: string): Promise<void> {
+  const server = createServer((socket) => socket.destroy());
+  try {
+    await once(server.listen(socketPath), "listening");
+    const client = connect(socketPath);
+    await once(client, "connect");
+    client.destroy();
+  } finally {
+    server.close();
+  }
 }
 
 /**

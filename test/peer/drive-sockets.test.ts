@@ -1,5 +1,6 @@
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from "node:fs";
 import type { Socket } from "node:net";
+import { Server } from "node:net";
 import { dirname, join } from "node:path";
 import { silentLogger } from "../../src/core/log.ts";
 import { makeSocketFolder } from "../../src/launch/socket-folder.ts";
@@ -15,7 +16,7 @@ let errors: string[];
 
 beforeEach(async () => {
   parent = mkdtempSync("/tmp/cask-"); // the usual temporary folder may be too long for a socket
-  folder = makeSocketFolder([parent]) as string;
+  folder = (await makeSocketFolder([parent])) as string;
   errors = [];
   const log = Object.assign(silentLogger(), { error: (_fields: object, text: string) => void errors.push(text) });
   const onConnection = (socket: Socket) => void socket.destroy();
@@ -82,12 +83,23 @@ test("no node listens in a folder that others can enter, and it says so once", a
   expect(errors).toEqual([expect.stringContaining(`other users have access to ${folder}`)]);
 });
 
-test("the folder goes to the first place that exists, is short enough, and lets nobody else rename it", () => {
+test("the folder goes to the first place that exists, is short enough, and lets nobody else rename it", async () => {
   const open = join(parent, "open");
   const long = join(parent, "x".repeat(70));
   for (const each of [open, long]) mkdirSync(each);
   chmodSync(open, 0o777);
   const unfit = [join(parent, "missing"), open, long];
-  expect(makeSocketFolder(unfit)).toBeUndefined();
-  expect(dirname(makeSocketFolder([...unfit, parent]) as string)).toBe(parent);
+  expect(await makeSocketFolder(unfit)).toBeUndefined();
+  expect(dirname((await makeSocketFolder([...unfit, parent])) as string)).toBe(parent);
+});
+
+// RestrictAddressFamilies of systemd.exec(5) lets socket(2) fail with EAFNOSUPPORT.
+test("a place in which no socket can be opened is not used, and keeps no folder", async () => {
+  const before = readdirSync(parent);
+  const listen = jest.spyOn(Server.prototype, "listen").mockImplementation(function (this: Server) {
+    process.nextTick(() => this.emit("error", new Error("listen EAFNOSUPPORT")));
+    return this;
+  });
+  expect(await makeSocketFolder([parent]).finally(() => listen.mockRestore())).toBeUndefined();
+  expect(readdirSync(parent)).toEqual(before);
 });
