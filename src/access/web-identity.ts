@@ -163,14 +163,16 @@ export class WebIdentities {
 }
 
 async function fetchJson(url: string): Promise<unknown> {
-  const response = await fetch(url, { redirect: "error", signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) });
+  const { request } = await import("undici"); // `fetch` refuses some ports, such as 10080
+  const headers = { accept: "application/json", "user-agent": "cask" };
+  const response = await request(url, { headers, signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) });
   const chunks: Uint8Array[] = [];
   let sizeBytes = 0;
-  for await (const chunk of response.body ?? []) {
+  for await (const chunk of response.body) {
     sizeBytes += chunk.length;
     if (sizeBytes > MIB) throw new Error(`${url} sends more than ${MIB} bytes`);
     chunks.push(chunk);
   }
-  if (!response.ok) throw new Error(`${url} answers ${response.status}`);
+  if (response.statusCode >= 300) throw new Error(`${url} answers ${response.statusCode}`);
   return JSON.parse(Buffer.concat(chunks).toString());
 }

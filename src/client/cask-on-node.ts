@@ -2,7 +2,8 @@ import HashRing from "hashring";
 import { isKey } from "../core/key.ts";
 import { Ring } from "../placement/ring.ts";
 import { Cask } from "./cask.ts";
-import { undecodedFetch } from "./undecoded-fetch.ts";
+import { anyPortFetch, undecodedFetch } from "./fetch-on-node.ts";
+import type { NodesOptions } from "./node-requests.ts";
 
 /** How long a list of members is used. */
 const MEMBERS_FOR_MS = 30_000;
@@ -34,6 +35,11 @@ class CaskOnNode extends Cask {
   private urls: ReadonlyMap<string, string> = new Map();
   private learntMs = Number.NEGATIVE_INFINITY;
   private readonly names = new HashRing(this.requests.nodes);
+
+  constructor(options: string | NodesOptions) {
+    super(options);
+    this.requests.defaultFetch = anyPortFetch;
+  }
 
   protected override async ownersOf(key: string): Promise<readonly string[]> {
     if (this.requests.nodes.length === 1) return []; // there is no choice

@@ -67,6 +67,8 @@ export interface NodeRequest {
 export class NodeRequests {
   /** Base URLs without a slash at the end. */
   readonly nodes: readonly string[];
+  /** Replaces the global `fetch` for requests that have no replacement of their own. */
+  defaultFetch: NodeRequest["fetch"];
   private readonly headers: Readonly<Record<string, string>>;
   readonly clock: Clock;
   private readonly failedMs = new Map<string, number>();
@@ -124,7 +126,12 @@ export class NodeRequests {
     const sent = body ? watched(body(), idle) : {};
     const signal = request.signal ? AbortSignal.any([request.signal, idle.signal]) : idle.signal;
     try {
-      const response = await (request.fetch ?? fetch)(node + path, { method, headers, signal, ...sent });
+      const response = await (request.fetch ?? this.defaultFetch ?? fetch)(node + path, {
+        method,
+        headers,
+        signal,
+        ...sent,
+      });
       if (response.ok) return response;
       const error = await errorOf(response, node);
       if (error.code === "NOT_FOUND" || error.code === "DELETED") return null;

@@ -1,6 +1,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { isIPv4, isIPv6 } from "node:net";
 import { SystemClock } from "../core/async/clock.ts";
+import { BLOCKED_PORTS } from "../core/blocked-ports.ts";
 import { messageOf } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import { DAY_MS, GOSSIP_METADATA_BYTES } from "../core/limits.ts";
@@ -116,6 +117,11 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
   }
   if (certFile === undefined && url?.startsWith("https://")) {
     yield "CASK_BASE_URL is https, but this node serves http (no CASK_SSL_CERT): a proxy in front of it must terminate TLS";
+  }
+  for (const name of ["CASK_PORT", "CASK_S3_API_PORT"] as const) {
+    const port = values[name];
+    if (port === undefined || !BLOCKED_PORTS.has(port)) continue;
+    yield `${name} is ${port}, to which browsers and fetch() refuse to connect: choose another port if you need them`;
   }
   const { CASK_HOST: host, CASK_GOSSIP_ADVERTISE: advertise } = values;
   if (isIPv4(host) && isIPv6(advertise?.host ?? "")) {
