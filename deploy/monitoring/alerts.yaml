@@ -1,4 +1,5 @@
 # Rules for Prometheus. Adjust the thresholds to your cluster. docs/metrics.md explains the metrics.
+# Each cluster must be a job of its own.
 groups:
   - name: cask
     rules:
@@ -29,13 +30,20 @@ groups:
           summary: "The drive {{ $labels.drive }} of {{ $labels.instance }} is missing or has failed"
           action: Read the log of this machine. Mount the drive, or an empty one in its place.
       - alert: CaskClusterSplit
-        expr: max(cask_cluster_total) != min(cask_cluster_total)
+        expr: max by (job, namespace) (cask_cluster_total) != min by (job, namespace) (cask_cluster_total)
         for: 5m
         annotations:
-          summary: Nodes see clusters of different sizes
+          summary: "Nodes of {{ $labels.job }} see clusters of different sizes"
           action: Check that all nodes reach each other at the port CASK_GOSSIP_PORT, UDP and TCP.
+      # Lower the threshold for certificates that last only days.
+      - alert: CaskCertificateExpires
+        expr: cask_certificate_seconds_left < 14 * 86400
+        for: 15m
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within two weeks, or has expired"
+          action: Run `cask status`, which names it. See "Renewal" in docs/tls.md.
       - alert: CaskUploadsFail
-        expr: sum(rate(cask_put_total{result!="success"}[5m])) > 0
+        expr: sum by (job) (rate(cask_put_total{result!="success"}[5m])) > 0
         for: 5m
         annotations:
           summary: Uploads fail, because too few nodes store replicas
@@ -71,23 +79,23 @@ groups:
           summary: "{{ $value }} replicas have been missing for two hours"
           action: Start missing nodes, or raise CASK_REPAIR_RATE. The log names blobs without a good replica.
       - alert: CaskFilesLost
-        expr: max(cask_files_lost) > 0
+        expr: max by (job) (cask_files_lost) > 0
         annotations:
           summary: No node has the bytes of {{ $value }} objects
           action: List them with `cask lost`. Restore them with `cask restore`, upload them again, or delete them.
       - alert: CaskFilesUnavailable
-        expr: max(cask_files_unavailable) > 0
+        expr: max by (job) (cask_files_unavailable) > 0
         for: 5m
         annotations:
           summary: Only nodes that do not respond may have the bytes of {{ $value }} objects
           action: Start these nodes. Do not remove them while `cask lost` lists objects.
       - alert: CaskBlobsLost
-        expr: max(cask_blobs_lost) > 0
+        expr: max by (job) (cask_blobs_lost) > 0
         annotations:
           summary: No node has the bytes of {{ $value }} blobs stored by hash
           action: List them with `cask lost`. Restore them with `cask restore`, upload them again, or delete them with `cask rm`.
       - alert: CaskBlobsUnavailable
-        expr: max(cask_blobs_unavailable) > 0
+        expr: max by (job) (cask_blobs_unavailable) > 0
         for: 5m
         annotations:
           summary: Only nodes that do not respond may have the bytes of {{ $value }} blobs stored by hash

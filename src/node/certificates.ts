@@ -2,12 +2,14 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
 import path from "node:path";
 import type { SecureContext } from "node:tls";
+import { authoritiesIn } from "../config/authorities.ts";
 import type { Config } from "../config/config.ts";
 import { readCertificate } from "../config/rules.ts";
 import { trustEverywhere, trustedAuthorities } from "../config/trust.ts";
 import { messageOf } from "../core/errors.ts";
 import type { Services } from "../core/services.ts";
 import type { HttpServer, ServerOptions } from "../http/server/server.ts";
+import { certificatesIn, chainOf, firstToExpire, hostNamesOf } from "./certificate-expiry.ts";
 import { watchFiles } from "./watch-files.ts";
 
 const CERT_FILE = "public.crt";
@@ -31,9 +33,12 @@ interface Pair {
 
 /** The certificates of CASK_SSL_*. Each stays in use until its files hold a valid successor. */
 export class Certificates {
+  /** Of the certificates that are served and their authorities, the one that expires first. */
+  firstToExpire: X509Certificate | undefined;
   private readonly options: CertificatesOptions;
   private main: Pair | undefined;
   private readonly bySubfolder = new Map<string, Pair>();
+  private ownAuthorities: readonly X509Certificate[] = [];
   private loggedProblems: readonly string[];
   private stopWatching: (() => void) | undefined;
 
@@ -43,6 +48,8 @@ export class Certificates {
     this.main = readPair(options.config.CASK_SSL_CERT, options.config.CASK_SSL_KEY);
     this.loggedProblems = this.loadSubfolders();
     for (const problem of this.loggedProblems) options.log.error({}, `a certificate is not served. Correct ${problem}`);
+    this.readOwnAuthorities();
+    this.findFirstToExpire();
   }
 
   get serverOptions(): Pick<ServerOptions, "tls" | "contextFor"> {
@@ -95,6 +102,7 @@ export class Certificates {
     const ofMain = this.loadMain(servers);
     const ofSubfolders = this.loadSubfolders();
     const ofAuthorities = await this.loadAuthorities();
+    this.findFirstToExpire();
     const problems = [...ofMain, ...ofSubfolders, ...ofAuthorities];
     this.logProblems(problems);
     this.options.onReload?.([...ofMain, ...ofAuthorities]);
@@ -142,12 +150,29 @@ export class Certificates {
     try {
       const read = await readAuthorities(config.CASK_SSL_CA);
       if (!read) return [];
+      this.readOwnAuthorities();
       trustEverywhere(read);
       authorities?.splice(0, authorities.length, ...read);
       return [];
     } catch (error) {
       return [`${config.CASK_SSL_CA}: ${messageOf(error)}`];
     }
+  }
+
+  private readOwnAuthorities(): void {
+    const { CASK_SSL_CA: place } = this.options.config;
+    if (place && this.main) this.ownAuthorities = certificatesIn(authoritiesIn(place));
+  }
+
+  /** An old copy in a subfolder that no client gets may expire without harm. */
+  private findFirstToExpire(): void {
+    if (!this.main) return;
+    const isServed = (pair: Pair) => hostNamesOf(pair.certificate).some((name) => this.pairFor(name) === pair);
+    const served = [this.main, ...[...this.bySubfolder.values()].filter(isServed)];
+    const chains = served.map(({ certificate, pem }) =>
+      chainOf(certificate, [...certificatesIn([pem.cert]), ...this.ownAuthorities]),
+    );
+    this.firstToExpire = firstToExpire(chains.flat());
   }
 
   private logProblems(problems: readonly string[]): void {

@@ -13,6 +13,7 @@ import { healthCheck } from "../serving/status/health-check.ts";
 import { takeSurvey } from "../serving/status/survey.ts";
 import type { buildAccess } from "./access.ts";
 import type { ContinuousBackup } from "./backup/continuous-backup.ts";
+import type { Certificates } from "./certificates.ts";
 import type { DeclaredBuckets } from "./declared-buckets.ts";
 import type { buildEvents } from "./events.ts";
 import { minioMetricsReader } from "./gauges.ts";
@@ -29,6 +30,7 @@ export interface Parts extends NodeParts, ReturnType<typeof buildEvents>, Return
   readonly bound: { port: number };
   /** Why the last reload of each kind of file was refused, until one succeeds. */
   readonly refusedReloads: Map<"settings" | "certificates", string>;
+  readonly certificates: Certificates;
   readonly guards: ReturnType<typeof buildAccess>;
   readonly lostFiles: StatusContext["lostFiles"];
   readonly lostBlobs: StatusContext["lostBlobs"];
@@ -82,6 +84,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     diskId: parts.config.CASK_BACKEND === "disk" ? diskIdOf(parts.config.CASK_DISK_BACKEND_ROOT) : undefined,
     volumeTouchedByMinio: () => parts.minioWatch?.touchedVolume ?? null,
     refusedReloads: () => [...parts.refusedReloads.values()],
+    certificate: () => parts.certificates.firstToExpire,
     s3Figures: parts.opened.s3Figures,
     backupStatus: parts.continuousBackup.status,
     indexStatus: () => parts.index?.status() ?? null,

@@ -5,6 +5,7 @@ import type { GossipStatus } from "../gossip/gossip.ts";
 import type { ClusterSpace } from "../protocol/status.ts";
 import type { StatusContext } from "../serving/context.ts";
 import { clusterSpaceOf } from "../serving/status/capacity.ts";
+import { certificateStatus } from "../serving/status/certificate.ts";
 import { assessHealth, SEVERITY } from "../serving/status/health/health.ts";
 import { minioMetricsAt } from "../serving/status/minio-metrics.ts";
 import { measureHealth } from "../serving/status/snapshot.ts";
@@ -24,6 +25,7 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
   const { cluster, writes, cache, indexStatus } = sources;
   const total = "Nodes in the cluster that are alive or suspect, including this one";
   const index = "Changes not yet written to the SQL index";
+  const expiry = "Time until the first of the served certificates or their authorities expires";
   metrics.gauge("cask_cluster_total", total, () => cluster.view().nodes.filter((node) => node.live).length);
   metrics.gauge("cask_writeable", "1 if this node accepts new blobs, else 0", () => Number(writes.isWriteable));
   metrics.gauge("cask_disk_free_bytes", "Free bytes on the disk of this node", () => writes.freeBytes);
@@ -32,6 +34,7 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
   metrics.gauge("cask_cache_hits", "Blobs served from the memory cache", () => cache.figures().hits);
   metrics.gauge("cask_cache_misses", "Blobs not found in the memory cache", () => cache.figures().misses);
   metrics.gauge("cask_index_waiting", index, () => indexStatus()?.waiting ?? null);
+  metrics.gauge("cask_certificate_seconds_left", expiry, () => certificateStatus(sources)?.seconds_left ?? null);
   addTransfers(metrics);
   addFiles(metrics, sources);
   addBlobs(metrics, sources);

@@ -188,6 +188,14 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
   }
   if (built.config.CASK_GOSSIP_PORT === "off" && cluster.members().length === 0) slowDownAlone(workers, built);
+  const refusedReloads: Parts["refusedReloads"] = new Map();
+  const certificates = new Certificates({
+    ...built,
+    onReload(problems) {
+      if (problems.length > 0) refusedReloads.set("certificates", problems.join("; "));
+      else refusedReloads.delete("certificates");
+    },
+  });
   const parts: Parts = {
     ...built,
     ...buildEvents(built),
@@ -199,7 +207,8 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     declaredBuckets,
     workers,
     bound: { port: 0 },
-    refusedReloads: new Map(),
+    refusedReloads,
+    certificates,
   };
   const base = baseContext(parts);
   const status = statusContext(parts, base);
@@ -228,11 +237,11 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     },
     async renew(read) {
       parts.auditFile?.reopen();
-      await servers.certificates.reload(listening(servers));
+      await parts.certificates.reload(listening(servers));
       if (read) renewSettings(read);
     },
     async stop() {
-      servers.certificates.stop();
+      parts.certificates.stop();
       await parts.continuousBackup.stop();
       await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
       built.objectLayer.objects.feed.stop();
@@ -284,7 +293,7 @@ async function start(parts: Parts, servers: Servers) {
     return ports;
   });
   parts.bound.port = port;
-  servers.certificates.watch(listening(servers));
+  parts.certificates.watch(listening(servers));
   parts.webhooks.start();
   const url = config.CASK_BASE_URL.replace(/:0$/, `:${port}`);
   const { store } = replicas.backend;
@@ -337,14 +346,7 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   addGauges(parts.metrics, status);
   const auditing = { access: base.access, cluster: status.cluster, clock, random: parts.random };
   const { CASK_HOST: host, CASK_READ_TIMEOUT: headTimeoutMs } = config;
-  const certificates = new Certificates({
-    ...parts,
-    onReload(problems) {
-      if (problems.length > 0) parts.refusedReloads.set("certificates", problems.join("; "));
-      else parts.refusedReloads.delete("certificates");
-    },
-  });
-  const listening = { headTimeoutMs, host, ...certificates.serverOptions, clock, log: parts.log };
+  const listening = { headTimeoutMs, host, ...parts.certificates.serverOptions, clock, log: parts.log };
   const wrapped = (port: string, handler: RequestListener) =>
     auditFile ? audited(auditing, auditFile, port, batched(handler)) : batched(handler);
   const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener, ownHost = host) => {
@@ -379,7 +381,6 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   });
   return {
     dashboard,
-    certificates,
     contexts,
     releaseS3: s3Release.resolve,
     main,

@@ -1,3 +1,4 @@
+import type { X509Certificate } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../access/access.ts";
 import type { AdminSessions } from "../access/admin-sessions.ts";
@@ -251,6 +252,8 @@ export interface StatusContext extends BaseContext {
   readonly volumeTouchedByMinio: () => string | null;
   /** Returns why files with settings or certificates were refused at their last reload. */
   readonly refusedReloads: () => readonly string[];
+  /** Returns the first to expire of the certificates that this node serves and their authorities, if it has TLS. */
+  readonly certificate: () => Pick<X509Certificate, "subject" | "validFromDate" | "validToDate"> | undefined;
   readonly s3Figures: () => S3Figures | null;
   readonly writes: WriteState;
   readonly put: Put;

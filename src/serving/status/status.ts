@@ -1,6 +1,7 @@
 import type { Member } from "../../cluster/membership.ts";
 import { shortenKeys } from "../../core/key.ts";
 import type { StatusContext } from "../context.ts";
+import { certificateStatus } from "./certificate.ts";
 
 /** The response of `GET /status/`, which the page `/` shows too. Contains no secrets. */
 export function statusJson(context: StatusContext) {
@@ -11,6 +12,7 @@ export function statusJson(context: StatusContext) {
   const probes = new Map(gossip?.members.map(({ name, probeMs }) => [name, probeMs]));
   const touchedVolume = context.volumeTouchedByMinio();
   const refusedReloads = context.refusedReloads();
+  const certificate = certificateStatus(context);
   const purge = context.erasure.status();
   return {
     node: {
@@ -28,6 +30,7 @@ export function statusJson(context: StatusContext) {
       ...(context.metadataShare && { network_share: context.metadataShare }),
       ...(touchedVolume && { minio_wrote_to: touchedVolume }),
       ...(refusedReloads.length > 0 && { refused_reloads: refusedReloads }),
+      ...(certificate && { certificate }),
       points: own.points,
       total_bytes: writes.totalBytes,
       zone: own.zone || null,

@@ -129,6 +129,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       backupStatus: () => null,
       volumeTouchedByMinio: () => null,
       refusedReloads: () => [],
+      certificate: () => undefined,
       indexStatus: none,
       webhooks: { status: () => status.events },
       s3Figures: none,

@@ -143,6 +143,13 @@ function followTlsPage(folder: string, port: string) {
   return { run, server, clients, expiry: expiry.replace("/etc/cask/certs", "host1") };
 }
 
+// Python verifies like this from 3.13 on (`ssl.VERIFY_X509_STRICT`). See -x509_strict in openssl-verification-options(1).
+testThePage("the certificates of docs/tls.md pass a strict verification", async () => {
+  const { run } = followTlsPage(await folders.make(), "9001");
+  const verify = "openssl verify -x509_strict -purpose sslserver -verify_ip 127.0.0.1 -CAfile ca.pem host1/public.crt";
+  expect(run(verify)).toBe("host1/public.crt: OK\n");
+});
+
 testThePage(
   "three servers and their clients use TLS with the commands of docs/tls.md",
   async () => {

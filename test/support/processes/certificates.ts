@@ -13,18 +13,18 @@ export class Authority {
   private readonly folder: string;
   private readonly key: string;
 
-  constructor(folder: string, name: string) {
+  constructor(folder: string, name: string, days = 365) {
     this.folder = folder;
     this.cert = join(folder, `${name}.pem`);
     this.key = join(folder, `${name}.key`);
     openssl(
-      ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"],
+      ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", String(days)],
       ["-subj", `/CN=${name}`, "-keyout", this.key, "-out", this.cert],
     );
   }
 
   /** Issues a certificate for 127.0.0.1. With `expired`, it expired in the past. */
-  issue(name: string, { expired = false } = {}): CertificateFiles {
+  issue(name: string, { expired = false, days = 365 } = {}): CertificateFiles {
     const [cert, key, request, extensions] = ["pem", "key", "csr", "ext"].map((end) =>
       join(this.folder, `${name}.${end}`),
     );
@@ -46,7 +46,7 @@ export class Authority {
     openssl(
       ["x509", "-req", "-in", request as string, "-out", cert as string, ...signed],
       // x509 does not accept an end date in the past, but a negative number of days.
-      ["-days", expired ? "-1" : "2"],
+      ["-days", expired ? "-1" : String(days)],
     );
     return { cert: cert as string, key: key as string };
   }

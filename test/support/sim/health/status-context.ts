@@ -10,6 +10,7 @@ export function statusContextOf(built: NodeParts): StatusContext {
     ...built,
     guards: {},
     refusedReloads: new Map(),
+    certificates: {},
     declaredBuckets: { areAwaited: false },
     continuousBackup: { status: () => null },
     webhooks: { status: () => ({ queues: [], problems: [] }) },
