@@ -92,8 +92,8 @@ export class EffectiveAccess {
   /** Returns the areas sorted, so that each area follows those around it. */
   private findAreas(): Area[] {
     const root = `${this.bucket ?? ""}/`;
-    const found = statementsOf(this.access, this.key, this.bucket).flatMap(({ resources, prefix }) =>
-      resources.flatMap(({ head, isExact }) => {
+    const found = statementsOf(this.access, this.key, this.bucket).flatMap(({ resources, exceptions = [], prefix }) =>
+      [...resources, ...exceptions].flatMap(({ head, isExact }) => {
         if (head.startsWith(root)) return { prefix: prefix || head.slice(root.length), isExact };
         return prefix && head === this.bucket ? { prefix, isExact: false } : [];
       }),
@@ -117,7 +117,9 @@ export class EffectiveAccess {
         statements.flatMap((each) => {
           const share = this.shareOf(each, area, action);
           const counts = share === "all" || (share === "some" && isBestCase !== Boolean(each.denies));
-          return counts ? { ...each, resources: EVERYTHING, prefix: undefined, conditions: [] } : [];
+          return counts
+            ? { ...each, resources: EVERYTHING, exceptions: undefined, prefix: undefined, conditions: [] }
+            : [];
         });
       const { key: own, session, anonymous, bucket: ofBucket } = sources;
       return evaluate(
@@ -142,12 +144,21 @@ export class EffectiveAccess {
   }
 
   /** To how many of an area's requests a statement applies. */
-  private shareOf({ actions, resources, prefix, conditions = [] }: Statement, area: Area, action: Action): Share {
+  private shareOf(statement: Statement, area: Area, action: Action): Share {
+    const { actions, resources, exceptions = [], prefix, conditions = [] } = statement;
     if (!actions.has(action)) return "none";
-    const matches = resources.map((each) => this.matchOf(each, groupOf(action).on === "file" ? area : null));
+    const subject = groupOf(action).on === "file" ? area : null;
+    const matched = this.matchOfAny(resources, subject);
+    const excepted = this.matchOfAny(exceptions, subject);
     const below = prefix ? this.matchOf(Pattern.prefix(`${this.bucket}/${prefix}`), area) : "all";
-    if (below === "none" || matches.every((each) => each === "none")) return "none";
-    return below === "all" && matches.includes("all") && conditions.length === 0 ? "all" : "some";
+    if (below === "none" || matched === "none" || excepted === "all") return "none";
+    return below === "all" && matched === "all" && excepted === "none" && conditions.length === 0 ? "all" : "some";
+  }
+
+  private matchOfAny(patterns: readonly Pattern[], area: Area | null): Share {
+    const matches = patterns.map((each) => this.matchOf(each, area));
+    if (matches.includes("all")) return "all";
+    return matches.includes("some") ? "some" : "none";
   }
 
   /** Returns how much of an area a resource pattern matches. A null `area` stands for the bucket itself. */
@@ -170,7 +181,11 @@ type Share = "all" | "some" | "none";
 
 /** The buckets that an access key's permissions and policies name literally. They need not exist. */
 export function bucketsNamedBy(access: Access, key: AccessKey): string[] {
-  return statementsOf(access, key, null).flatMap(({ resources }) => resources.flatMap((each) => bucketOf(each) ?? []));
+  const patterns = statementsOf(access, key, null).flatMap(({ resources, exceptions = [] }) => [
+    ...resources,
+    ...exceptions,
+  ]);
+  return patterns.flatMap((each) => bucketOf(each) ?? []);
 }
 
 /** The reach for the union of several sets of requests. */

@@ -6,8 +6,9 @@ import { KIB } from "../core/limits.ts";
 import { memorySizes } from "../core/memory/budget.ts";
 import { corruptRecord } from "../metadata/collection.ts";
 import { type IamRecords, POLICIES, type SealedPolicy } from "./iam-records.ts";
-import { denyAll, readPolicy } from "./policy/document.ts";
+import { denyAll, parsePolicyJson, readPolicy } from "./policy/document.ts";
 import type { Statement } from "./policy/evaluate.ts";
+import { withIamFieldNames } from "./policy/field-names.ts";
 import { markedForMinio, unmarked } from "./policy/minio.ts";
 import { claimsIn, variablesOf } from "./policy/variables.ts";
 import type { StoredKeys } from "./stored-keys.ts";
@@ -246,7 +247,8 @@ export function checkPolicy(name: string, text: string): void {
 }
 
 /** Returns what is stored for a policy that arrives through MinIO's admin API. Throws BAD_REQUEST. */
-export function fromMinio(text: string): string {
+export function fromMinio(sent: string): string {
+  const text = JSON.stringify(withIamFieldNames(parsePolicyJson(sent)));
   readPolicy(text, "the policy", { variables: variablesOf(SOMEBODY), isForMinio: true });
   return markedForMinio(text);
 }

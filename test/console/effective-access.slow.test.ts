@@ -6,6 +6,7 @@ import {
   deny,
   FORM,
   forEverybody,
+  negated,
   type PolicyNode,
   policy,
   startPolicyNode,
@@ -16,6 +17,9 @@ import { SeededRandom } from "../support/fakes/seeded-random.ts";
 const PAGE = { accept: "text/html", ...FORM };
 const NAMES = ["top", "a/x", "a/y.jpg", "a/b/x", "c/x"];
 const REFERER = { referer: "https://site.example/" };
+
+/** The policies of later seeds also have NotAction and NotResource. */
+const PLAIN_SEEDS_COUNT = 24;
 
 let node: PolicyNode;
 beforeAll(async () => {
@@ -96,10 +100,18 @@ function generator(seed: number, bucket: string) {
       condition,
     );
   };
-  return { pick, statements: () => Array.from({ length: pick(1, 2, 4) }, statement) };
+  // With all actions, NotAction would leave none, and a Deny with NotResource would also close the bucket's settings.
+  const withException = () => {
+    const actions = pick("GetObject", "PutObject", "GetObject DeleteObject");
+    const resource = `${bucket}/${pick("a/*", "a/b/*", "a/x", "*.jpg", "a/?")}`;
+    return negated(pick("Action", "Resource", "Resource"), pick(allow, deny)(actions, resource));
+  };
+  const hasExceptions = seed >= PLAIN_SEEDS_COUNT;
+  const next = hasExceptions ? () => pick(statement, withException, withException)() : statement;
+  return { pick, statements: () => Array.from({ length: pick(1, 2, 4) }, next) };
 }
 
-test.each([...Array(24).keys()])(
+test.each([...Array(PLAIN_SEEDS_COUNT + 12).keys()])(
   "pages agree with real requests for generated policies and ACLs (seed %i)",
   async (seed) => {
     const bucket = seed % 6 === 0 ? "open" : `bucket-${seed}`;

@@ -4,7 +4,7 @@ import { CaskError, messageOf } from "../../core/errors.ts";
 import { inNetworks } from "../../core/networks.ts";
 import { ACTIONS, type Action, includedIn } from "./actions.ts";
 import type { Condition, Statement } from "./evaluate.ts";
-import { MINIO_ID, translated } from "./minio.ts";
+import { actionsOnMinio, MINIO_ID, withBucketsOfMinio } from "./minio.ts";
 import { Pattern } from "./pattern.ts";
 import type { Variables } from "./variables.ts";
 
@@ -65,15 +65,13 @@ export interface PolicyOptions {
  * x".
  */
 export function readPolicy(text: string, source: string, options: PolicyOptions = {}): Statement[] {
-  if (Buffer.byteLength(text.replace(`"Id":"${MINIO_ID}",`, "")) > POLICY_MAX_BYTES)
-    throw refusal(`a policy has at most ${POLICY_MAX_BYTES} bytes`);
   const {
     Version = "2012-10-17",
     Id,
     ID: _id,
     Statement: given = [],
     ...others
-  } = fieldsOf(parsed(text), "the policy");
+  } = fieldsOf(parsePolicyJson(text), "the policy");
   const { ofBucket, isForMinio = !ofBucket && Id === MINIO_ID } = options;
   assertNone(others);
   // Stored bucket policies may have any Version.
@@ -97,6 +95,7 @@ export function readPolicy(text: string, source: string, options: PolicyOptions 
   });
   const patterns = statements.flatMap(([own]) => [
     ...(own?.resources ?? []),
+    ...(own?.exceptions ?? []),
     ...(own?.conditions ?? []).flatMap(({ values }) => values),
   ]);
   if (patterns.reduce((sum, { cost }) => sum + cost, 0) <= COST_MAX) return statements.flat();
@@ -110,7 +109,10 @@ export function denyAll(label: string): Statement {
   return { label, denies: true, actions: new Set(ACTIONS), resources: [Pattern.prefix("")] };
 }
 
-function parsed(text: string): unknown {
+/** Parses JSON. Throws BAD_REQUEST if it is too long, or repeats a field, of which JSON.parse would keep only the last. */
+export function parsePolicyJson(text: string): unknown {
+  if (Buffer.byteLength(text.replace(`"Id":"${MINIO_ID}",`, "")) > POLICY_MAX_BYTES)
+    throw refusal(`a policy has at most ${POLICY_MAX_BYTES} bytes`);
   const countNames = (json: string) =>
     [...json.matchAll(/"(?:[^"\\]|\\.)*"(\s*:)?/g)].filter(([, colon]) => colon).length;
   try {
@@ -130,46 +132,71 @@ function checkPrincipal(Principal: unknown, fields: Fields): void {
 
 /** Returns nothing for a statement that is only for other services. */
 function statementsOf(
-  { Effect, Action, Resource, Condition = {}, ...others }: Fields,
+  { Effect, Action, NotAction, Resource, NotResource, Condition = {}, ...others }: Fields,
   label: string,
-  { ofBucket, variables, isForMinio }: PolicyOptions,
+  { ofBucket, variables, isForMinio = false }: PolicyOptions,
 ): Statement[] {
   assertNone(others);
   if (Effect !== "Allow" && Effect !== "Deny") throw refusal('Effect: expected "Allow" or "Deny"');
   const denies = Effect === "Deny";
-  const isSkipped = (name: string) => (denies ? OTHER_SERVICE : /^(?!s3:)[\w-]+:/i).test(name);
-  const all = textsOf(Action, "Action");
-  const named = all.filter((name) => !isSkipped(name));
-  if (named.length === 0) return [];
-  const actions = new Set(named.flatMap((name) => actionsOf(name, denies)));
-  const skippedServices = new Set(all.filter(isSkipped).map((name) => name.split(":")[0]));
-  const arns = textsOf(Resource, "Resource").filter((arn) => !skippedServices.has(arn.split(":")[2]));
+
+  const actionList = listOf("Action", Action, NotAction);
+  // A mistyped name in a list that takes permissions away would leave them in place.
+  const restricts = denies !== actionList.isNegated;
+  const isSkipped = (name: string) => (restricts ? OTHER_SERVICE : /^(?!s3:)[\w-]+:/i).test(name);
+  const names = actionList.texts.filter((name) => !isSkipped(name));
+  if (names.length === 0 && !actionList.isNegated) return [];
+  const listed = names.flatMap((name) => actionsOf(name, restricts));
+  const actions = actionList.isNegated ? allActionsBut(listed, { denies, isForMinio }) : listed;
+  const namedActions = actionList.isNegated ? [] : names.filter((name) => !/[*?]/.test(name));
+
+  const resourceList = listOf("Resource", Resource, NotResource);
+  const skippedServices = new Set(actionList.texts.filter(isSkipped).map((name) => name.split(":")[0]));
+  const arns = resourceList.texts.filter((arn) => !skippedServices.has(arn.split(":")[2]));
   const read = (arn: string) => resourceOf(arn, variables);
-  const resources = arns.map(read);
+  const patterns = arns.map(read);
+  const scope = resourceList.isNegated
+    ? { resources: [Pattern.prefix("")], exceptions: patterns }
+    : { resources: patterns };
+
   const conditions = Object.entries(fieldsOf(Condition, "Condition")).flatMap(([operator, given]) => {
     const keys = Object.entries(fieldsOf(given, shown(operator)));
     if (keys.length === 0) throw refusal(`the condition ${shown(operator)} is empty`);
     return keys.map(([key, values]) => conditionOf(operator, key, values, variables));
   });
-  const statement = { label, denies, actions, resources, conditions };
-  if (ofBucket)
-    return [
-      ofBucket(
-        statement,
-        named.flatMap((name) => (/[*?]/.test(name) ? [] : actionsOf(name, denies))),
-      ),
-    ];
+  const statement = { label, denies, actions: new Set(actions), ...scope, conditions };
+  if (ofBucket) {
+    const named = namedActions.flatMap((name) => actionsOf(name, denies));
+    return [ofBucket(statement, named)];
+  }
   if (!isForMinio) return [statement];
-  const allowsAclsByName = !denies && named.some((name) => /^s3:Put\w+Acl$/i.test(name));
-  return translated({ ...statement, tiesAclsToPolicy: !allowsAclsByName }, arns, read);
+  const allowsAclsByName = !denies && !actionList.isNegated && names.some((name) => /^s3:Put\w+Acl$/i.test(name));
+  const onMinio = new Set(actionList.isNegated ? actions : actionsOnMinio(actions));
+  return withBucketsOfMinio({ ...statement, actions: onMinio, tiesAclsToPolicy: !allowsAclsByName }, arns, read);
 }
 
-function actionsOf(name: string, denies: boolean): Action[] {
+/** Reads a field or its negation, such as `Action` or `NotAction`. MinIO may show the absent one as empty. */
+function listOf(field: string, plain: unknown, negated: unknown): { texts: string[]; isNegated: boolean } {
+  const isAbsent = (value: unknown) => [value ?? []].flat().length === 0;
+  if (isAbsent(negated)) return { texts: textsOf(plain, field), isNegated: false };
+  if (isAbsent(plain)) return { texts: textsOf(negated, `Not${field}`), isNegated: true };
+  throw refusal(`expected either ${field} or Not${field}, but not both`);
+}
+
+/** The actions of a statement with `NotAction`. */
+function allActionsBut(listed: readonly Action[], { denies, isForMinio }: { denies: boolean; isForMinio: boolean }) {
+  const excepted = new Set(isForMinio ? actionsOnMinio(listed) : listed);
+  // MinIO looks for a Deny of this action by its own name, although an Allow of DeleteObject includes it.
+  if (denies && !listed.includes("s3:DeleteObjectVersion")) excepted.delete("s3:DeleteObjectVersion");
+  return OF_S3.filter((action) => !excepted.has(action));
+}
+
+function actionsOf(name: string, restricts: boolean): Action[] {
   const pattern = Pattern.read(name.toLowerCase());
   const found = OF_S3.filter((action) => pattern.matches(action.toLowerCase()));
-  if (denies && found.length === 0 && !OF_ABSENT_FEATURES.test(name))
+  if (restricts && found.length === 0 && !OF_ABSENT_FEATURES.test(name))
     throw refusal(`the action ${shown(name)} is unknown`);
-  return found.flatMap((action) => includedIn(action, denies));
+  return found.flatMap((action) => includedIn(action, restricts));
 }
 
 function resourceOf(arn: string, variables?: Variables): Pattern {

@@ -65,6 +65,8 @@ export interface Statement {
   readonly actions: ReadonlySet<Action>;
   /** The resource patterns, which are matched against `BUCKET` and `BUCKET/KEY`. */
   readonly resources: readonly Pattern[];
+  /** The patterns of `NotResource`. The statement does not apply to what they match. */
+  readonly exceptions?: readonly Pattern[] | undefined;
   readonly conditions?: readonly Condition[];
   /** Allows and lists only object keys with this prefix. This field and those below are extensions to IAM. */
   readonly prefix?: string | undefined;
@@ -160,7 +162,7 @@ export function applies(statement: Statement, question: Question, context: Condi
   if (prefix && (isWhole || (typeof scope === "string" && !isBelow(prefix, scope)))) return false;
   if (objectAcl && (!file || (objectAcl === "public" ? file.acl !== "public-read" : file.acl === "private")))
     return false;
-  if (!hasResource(statement, question)) return false;
+  if (!hasResource(statement, question) || isExcepted(statement, question)) return false;
   // A condition that can't be tested must not grant anything. If its value is unknown, such as the address behind an
   // untrusted proxy, a Deny applies and an Allow does not. A deferred one only has to let the request reach the check
   // that tests it.
@@ -173,7 +175,7 @@ export function applies(statement: Statement, question: Question, context: Condi
 }
 
 function hasResource(
-  { resources, denies, prefix, objectAcl }: Statement,
+  { resources, denies, prefix, objectAcl }: Pick<Statement, "resources" | "denies" | "prefix" | "objectAcl">,
   { action, bucket, scope }: Question,
 ): boolean {
   // Only `*` matches what can't be a bucket.
@@ -196,6 +198,16 @@ function hasResource(
   if (!denies && !objectAcl && hasDotDotSegment(scope)) return resources.some((each) => each.matchesAllAfter(root));
   const path = (root + scope).slice(0, TEXT_MAX_CHARS);
   return resources.some((each) => each.matches(path));
+}
+
+/** An exception from an Allow is matched like the resource of a Deny, and one from a Deny like that of an Allow. */
+function isExcepted({ exceptions, denies, objectAcl }: Statement, question: Question): boolean {
+  if (!exceptions) return false;
+  // A key with `..` needs an Allow of the whole bucket, as `hasResource` explains.
+  const { scope } = question;
+  const needsWholeBucket = !denies && !objectAcl && typeof scope === "string" && hasDotDotSegment(scope);
+  const asked = needsWholeBucket ? { ...question, scope: undefined } : question;
+  return hasResource({ resources: exceptions, denies: !denies }, asked);
 }
 
 /**

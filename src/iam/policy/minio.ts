@@ -48,25 +48,28 @@ export function unmarked(text: string): Record<string, unknown> {
   return Id === MINIO_ID || Id === undefined ? fields : { Id, ...fields };
 }
 
+/** On MinIO, an action on objects includes their versions. */
+export function actionsOnMinio(actions: readonly Action[]): Action[] {
+  const all = actions.flatMap((action): Action[] => [action, withVersion(action, ""), ALSO_ALLOWS[action] ?? action]);
+  return actions.includes("s3:GetObjectVersion") ? [...all, "s3:GetObject"] : all;
+}
+
 /**
- * Returns IAM statements with the same effect. On MinIO, an action on objects includes their versions, and the resource
- * `BUCKET/*` includes the bucket.
+ * Returns IAM statements with the same effect. On MinIO, `BUCKET/*` includes the bucket, as a resource and as an
+ * exception. `arns` are those of the statement's `Resource` or `NotResource`.
  */
-export function translated(
+export function withBucketsOfMinio(
   statement: Statement,
   arns: readonly string[],
   resourceOf: (arn: string) => Pattern,
 ): Statement[] {
-  const actions = [...statement.actions].flatMap((action): Action[] => [
-    action,
-    withVersion(action, ""),
-    ALSO_ALLOWS[action] ?? action,
-  ]);
-  if (statement.actions.has("s3:GetObjectVersion")) actions.push("s3:GetObject");
-  const buckets = arns.flatMap((arn) => /^([^/]+)\/\**$/.exec(arn)?.[1] ?? []);
-  const onBuckets = actions.filter((action) => groupOf(action).on !== "file");
+  const { actions, exceptions } = statement;
+  const buckets = arns.flatMap((arn) => /^([^/]+)\/\**$/.exec(arn)?.[1] ?? []).map(resourceOf);
+  const onBuckets = new Set([...actions].filter((action) => groupOf(action).on !== "file"));
+  if (!exceptions) return [statement, { ...statement, actions: onBuckets, resources: buckets }];
+  const onObjects = new Set([...actions].filter((action) => !onBuckets.has(action)));
   return [
-    { ...statement, actions: new Set(actions) },
-    { ...statement, actions: new Set(onBuckets), resources: buckets.map(resourceOf) },
+    { ...statement, actions: onObjects },
+    { ...statement, actions: onBuckets, exceptions: [...exceptions, ...buckets] },
   ];
 }

@@ -37,8 +37,10 @@ export function dependsOnConnection({ name, settings }: SourceBucket): boolean {
 /** Returns a request for the object with the headers that the policy wants for it. */
 export function downloadOf({ name: bucket, settings }: SourceBucket, name: string): SourceRequest {
   const path = `${bucket}/${name}`;
+  const matchesPath = (pattern: Pattern) => pattern.matches(path);
   const statements = policyInEffect(settings, bucket).filter(
-    ({ actions, resources }) => actions.has("s3:GetObject") && resources.some((each) => each.matches(path)),
+    ({ actions, resources, exceptions = [] }) =>
+      actions.has("s3:GetObject") && resources.some(matchesPath) && !exceptions.some(matchesPath),
   );
   return { path, headers: headersWantedBy(statements) };
 }

@@ -20,7 +20,9 @@ import { mayManageOwnAccounts } from "./service-accounts.ts";
 
 const PATH = /^admin\/v[34]\//;
 
-/** Clients match on these error codes. */
+/** All that madmin, the library of `mc admin`, sends to: also the KMS, and versions that cask does not speak. */
+const ANY_ADMIN_PATH = /^(admin|kms)\/v\d+\//;
+
 /** MinIO's code for a user or a policy that does not exist. Its clients expect that with a 404. */
 function codeOfMissing(error: unknown): string | undefined {
   if (error instanceof NoSuchAccessKey) return "XMinioAdminNoSuchUser";
@@ -29,8 +31,9 @@ function codeOfMissing(error: unknown): string | undefined {
 
 /** Admin paths take precedence over a bucket named `minio`, or `mc admin user disable` would store an object. */
 export function asksForAdmin({ objects }: S3Context, request: S3Request): boolean {
-  if (request.bucket !== "minio" || request.isInHost || !PATH.test(request.key)) return false;
-  return nameOf(request) in COMMANDS || !objects.buckets.isKnown(request.bucket);
+  if (request.bucket !== "minio" || request.isInHost || !ANY_ADMIN_PATH.test(request.key)) return false;
+  const isFromMadmin = request.headers["user-agent"]?.includes(" madmin-go/") === true;
+  return nameOf(request) in COMMANDS || isFromMadmin || !objects.buckets.isKnown(request.bucket);
 }
 
 function nameOf({ method, key }: S3Request): string {

@@ -7,8 +7,7 @@ import { CaskError, hasCode } from "../../core/errors.ts";
 import { parserOf, text } from "../../core/json.ts";
 import type { StoredKey } from "../../iam/iam-records.ts";
 import { unmarked } from "../../iam/policy/minio.ts";
-import { Pattern } from "../../iam/policy/pattern.ts";
-import { statementsIn } from "../../iam/policy/statement-json.ts";
+import { concernsAdminAction, denialsIn, statementsIn } from "../../iam/policy/statement-json.ts";
 import { fromMinio } from "../../iam/stored-policies.ts";
 import { parseJsonObject } from "../../peer/protocol.ts";
 import type { S3Context } from "../../serving/context.ts";
@@ -114,11 +113,8 @@ export const ACCOUNT_COMMANDS: Commands = {
 export async function mayManageOwnAccounts({ policies }: S3Context, key: AccessKey): Promise<boolean> {
   if (!key.isUser || key.account) return false;
   const texts = await policies.list();
-  const statements = (key.policies ?? []).flatMap((name) => statementsIn(texts.get(name) ?? null));
-  const denied = statements.flatMap(({ Effect, Action }) => (Effect === "Deny" ? Action : []));
-  return !denied.some((name) =>
-    ADMIN_ACTIONS.some((action) => Pattern.read(name.toLowerCase()).matches(`admin:${action}`)),
-  );
+  const denials = (key.policies ?? []).flatMap((name) => denialsIn(texts.get(name) ?? null));
+  return !denials.some((denial) => ADMIN_ACTIONS.some((action) => concernsAdminAction(denial, action)));
 }
 
 /** Returns the user whom a request concerns, by default the caller. Only administrators may name another. */

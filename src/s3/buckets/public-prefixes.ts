@@ -2,7 +2,7 @@ import * as v from "valibot";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import type { PublicFolder } from "../../config/public-folders.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
-import { isCovered, type StatementJson, statementsIn } from "../../iam/policy/statement-json.ts";
+import { isCovered, listed, type StatementJson, statementsIn } from "../../iam/policy/statement-json.ts";
 
 const EMPTY_POLICY = '{"Version":"2012-10-17"}';
 const LOCATION = "s3:GetBucketLocation";
@@ -46,10 +46,10 @@ export function withoutPublicPrefixes(
 
 /** `grant` has one resource, and at most one prefix as its condition. */
 function without(statement: StatementJson, grant: StatementJson): StatementJson[] {
-  const resources = [statement.Resource].flat();
-  const actions = [statement.Action].flat();
+  const resources = listed(statement.Resource);
+  const actions = listed(statement.Action);
   const otherResources = resources.filter((each) => each !== String(grant.Resource));
-  const otherActions = actions.filter((each) => each === LOCATION || !grant.Action.includes(each));
+  const otherActions = actions.filter((each) => each === LOCATION || !listed(grant.Action).includes(each));
   const isConcerned = otherResources.length < resources.length && otherActions.length < actions.length;
   if (statement.Effect !== "Allow" || !isConcerned) return [statement];
   const [prefix] = listedPrefixesOf(grant);
@@ -64,7 +64,7 @@ function without(statement: StatementJson, grant: StatementJson): StatementJson[
     { ...statement, Resource: otherResources },
     { ...statement, Sid: undefined, Action: otherActions, Resource: grant.Resource },
   ];
-  return parts.filter(({ Action, Resource }) => Action.length > 0 && Resource.length > 0);
+  return parts.filter(({ Action, Resource }) => listed(Action).length > 0 && listed(Resource).length > 0);
 }
 
 function onlyBelow(prefixes: readonly string[]) {

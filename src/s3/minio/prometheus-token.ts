@@ -6,8 +6,7 @@
 import type { IncomingMessage } from "node:http";
 import { type AccessKey, ANONYMOUS } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
-import { Pattern } from "../../iam/policy/pattern.ts";
-import { statementsIn } from "../../iam/policy/statement-json.ts";
+import { concernsAdminAction, statementsIn } from "../../iam/policy/statement-json.ts";
 import type { S3Context } from "../../serving/context.ts";
 
 const BEARER_JWT = /^bearer (eyJ[\w-]*\.[\w-]+\.[\w-]+)$/i;
@@ -53,8 +52,7 @@ async function hasPrometheusAction({ policies }: S3Context, key: AccessKey): Pro
 
 /** Conditions are not evaluated: an Allow with one grants nothing, and a Deny with one always applies. */
 function allowPrometheus(documents: readonly (string | null)[]): boolean {
-  const isPrometheus = (action: string) => Pattern.read(action.toLowerCase()).matches("admin:prometheus");
-  const statements = documents.flatMap(statementsIn).filter(({ Action }) => [Action].flat().some(isPrometheus));
+  const statements = documents.flatMap(statementsIn).filter((each) => concernsAdminAction(each, "prometheus"));
   const isAllowed = statements.some((statement) => statement.Effect === "Allow" && !("Condition" in statement));
   return isAllowed && statements.every(({ Effect }) => Effect !== "Deny");
 }

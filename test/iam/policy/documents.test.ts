@@ -3,7 +3,7 @@ import { settingsOfPolicy, statementsOfPolicy } from "../../../src/iam/policy/bu
 import { COST_MAX, readPolicy } from "../../../src/iam/policy/document.ts";
 import { type ConditionValues, evaluate } from "../../../src/iam/policy/evaluate.ts";
 import { Pattern } from "../../../src/iam/policy/pattern.ts";
-import { allow, deny, forEverybody, policy } from "../../support/access/policies.ts";
+import { allow, deny, forEverybody, negated, policy } from "../../support/access/policies.ts";
 
 const ALL = allow("*", "*");
 const variable = (name: string) => `\${${name}}`;
@@ -25,6 +25,10 @@ test("a pattern matches what the same regular expression does", async () => {
 test.each([
   ["no statements", policy()],
   ["NotAction", policy({ ...ALL, NotAction: "s3:GetObject" })],
+  ["NotResource", policy({ ...ALL, NotResource: "*" })],
+  ["Action: expected", policy({ ...ALL, Action: undefined, NotAction: [] })],
+  ["DeleteObjekt", policy(negated("Action", allow("DeleteObjekt", "*")))],
+  ["at most 64 patterns", policy(...Array(COST_MAX + 1).fill(negated("Resource", allow("*", "*a"))))],
   ["Principal", policy({ ...ALL, Principal: { AWS: "ann" } })],
   ["Effect", policy({ ...ALL, Effect: "deny" })],
   ["DeleteObjects", policy(deny("DeleteObjects", "*"))],

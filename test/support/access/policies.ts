@@ -10,6 +10,11 @@ const statement = (Effect: string) => (actions: string, resources: string, Condi
 });
 export const allow = statement("Allow");
 export const deny = statement("Deny");
+/** Turns `Action` into `NotAction`, or `Resource` into `NotResource`. */
+export function negated(field: "Action" | "Resource", statement: object): object {
+  const { [field]: values, ...others } = statement as Record<string, unknown>;
+  return { ...others, [`Not${field}`]: values };
+}
 export const policy = (...Statement: object[]) => JSON.stringify({ Version: "2012-10-17", Statement });
 export const forEverybody = (...all: object[]) => policy(...all.map((each) => ({ ...each, Principal: "*" })));
 

@@ -151,7 +151,7 @@ function bucketPolicyNames({ step, done }: Disagreement, effect: string, action?
   );
   if (effect === "Deny" && step.headers?.["x-amz-tagging"]) wanted.push("PutObjectTagging");
   return statementsIn(text || null).some(
-    ({ Effect, Action }) => Effect === effect && wanted.some((each) => Action.includes(`s3:${each}`)),
+    ({ Effect, Action }) => Effect === effect && wanted.some((each) => Action?.includes(`s3:${each}`)),
   );
 }
 

@@ -1,3 +1,5 @@
+import { withIamFieldNames } from "../../../iam/policy/field-names.ts";
+import { statementsIn } from "../../../iam/policy/statement-json.ts";
 import { askAdmin } from "../admin-request.ts";
 import type { Call } from "../call.ts";
 import { dateOf, durationMsOf, readText } from "../input.ts";
@@ -12,9 +14,10 @@ type Account = Partial<
 async function fieldsIn(call: Call) {
   const file = call.value("policy");
   const durationMs = durationMsOf(call, "expiry-duration");
-  const policy = file ? JSON.parse(await readText(call, file)) : undefined;
+  const policy = file ? withIamFieldNames(JSON.parse(await readText(call, file))) : undefined;
   // The server takes an empty policy for all permissions of the user.
-  if (file && [policy?.Statement ?? []].flat().length === 0) throw new Error(`the policy in ${file} has no statements`);
+  if (file && statementsIn(JSON.stringify(policy ?? {})).length === 0)
+    throw new Error(`the policy in ${file} has no statements`);
   return {
     secretKey: call.value("secret-key"),
     policy,
