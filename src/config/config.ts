@@ -10,6 +10,7 @@ import { processVariables } from "./process-variables.ts";
 import { conflicts, isScrubConfigured, misreadSettings, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
+import { defaultStateFolder } from "./state-folder.ts";
 import { mayBeUnmounted, TransientRefusal } from "./transient-refusal.ts";
 import { unknownNames } from "./unknown-names.ts";
 import type { Setting } from "./validators.ts";
@@ -118,7 +119,7 @@ function adviceOn(error: Error, value: string | undefined): string {
 /** Adds the defaults that depend on other settings. `env` is `variables` with the contents of their files. */
 function complete(values: Values, env: Environment, variables: Environment) {
   const root = path.resolve(values.CASK_DISK_BACKEND_ROOT);
-  const ownState = values.CASK_BACKEND === "disk" ? root : path.resolve("data", `state-${values.CASK_PORT}`);
+  const ownState = values.CASK_BACKEND === "disk" ? root : defaultStateFolder(values.CASK_PORT);
   const scheme = values.CASK_SSL_CERT ? "https" : "http";
   const { CASK_ACCESS_KEYS: keys, CASK_ADMIN_KEY: admin } = values;
   // Cockatiel promises that an upload needs no more than CASK_WRITE_QUORUM nodes, even if that is one.
