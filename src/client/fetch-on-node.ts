@@ -1,4 +1,4 @@
-/** `fetch` follows rules for browsers that are wrong for a client of an object store, and has no options against them. */
+/** `fetch` follows rules for browsers that are wrong for a client of an object store, and no option lifts them. */
 
 import { Readable } from "node:stream";
 import { BLOCKED_PORTS } from "../core/blocked-ports.ts";

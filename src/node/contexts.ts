@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { CACHE_BUCKET } from "../access/access.ts";
 import { diskIdOf } from "../core/disk-id.ts";
 import { networkShareOf } from "../core/network-share.ts";
@@ -82,6 +83,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     backendKind: parts.config.CASK_BACKEND,
     metadataShare: networkShareOf(parts.config.CASK_STATE_DIR),
     diskId: parts.config.CASK_BACKEND === "disk" ? diskIdOf(parts.config.CASK_DISK_BACKEND_ROOT) : undefined,
+    secretsDigest: () => hash("sha256", `secrets ${members.nodeSecrets()}`).slice(0, 16),
     volumeTouchedByMinio: () => parts.minioWatch?.touchedVolume ?? null,
     refusedReloads: () => [...parts.refusedReloads.values()],
     certificate: () => parts.certificates.firstToExpire,

@@ -35,7 +35,7 @@ import { notReadyBecause } from "../serving/status/readiness.ts";
 import { type OpenedBackend, openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
 import { buildContinuousBackup } from "./backup/continuous-backup.ts";
-import { Certificates } from "./certificates.ts";
+import { Certificates, type CertificatesOptions } from "./certificates.ts";
 import { baseContext, mainPortContexts, type Parts, s3Context, statusContext } from "./contexts.ts";
 import { DeclaredBuckets } from "./declared-buckets.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -188,14 +188,6 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     workers.push(new Worker({ ...built, name: "buckets", intervalMs: DAY_MS, step: () => declaredBuckets.step() }));
   }
   if (built.config.CASK_GOSSIP_PORT === "off" && cluster.members().length === 0) slowDownAlone(workers, built);
-  const refusedReloads: Parts["refusedReloads"] = new Map();
-  const certificates = new Certificates({
-    ...built,
-    onReload(problems) {
-      if (problems.length > 0) refusedReloads.set("certificates", problems.join("; "));
-      else refusedReloads.delete("certificates");
-    },
-  });
   const parts: Parts = {
     ...built,
     ...buildEvents(built),
@@ -207,8 +199,7 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     declaredBuckets,
     workers,
     bound: { port: 0 },
-    refusedReloads,
-    certificates,
+    ...buildReloading(built),
   };
   const base = baseContext(parts);
   const status = statusContext(parts, base);
@@ -333,6 +324,19 @@ function builtAtFirstUse(build: () => Promise<RequestListener>): RequestListener
       handler(req, res);
     });
   };
+}
+
+/** The certificates, and the record of refused reloads that they share with the settings. */
+function buildReloading(options: CertificatesOptions): Pick<Parts, "certificates" | "refusedReloads"> {
+  const refusedReloads: Parts["refusedReloads"] = new Map();
+  const certificates = new Certificates({
+    ...options,
+    onReload(problems) {
+      if (problems.length > 0) refusedReloads.set("certificates", problems.join("; "));
+      else refusedReloads.delete("certificates");
+    },
+  });
+  return { certificates, refusedReloads };
 }
 
 async function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {

@@ -246,6 +246,8 @@ export interface StatusContext extends BaseContext {
   readonly backendKind: string;
   /** The network file system that holds the metadata database, or null. */
   readonly metadataShare: string | null;
+  /** Returns a digest of the cluster secrets, which no client may see. */
+  readonly secretsDigest: () => string;
   /** See `diskIdOf`. */
   readonly diskId: string | undefined;
   /** Returns the volume to which MinIO has written since its takeover, or null. */

@@ -14,6 +14,7 @@ const KEEP = 1_000_000_000;
 
 function setUp({
   writeable = true,
+  isInBucket = false,
   freeBytes = (10 * KEEP) as number | null,
   totalBytes = null as number | null,
 } = {}) {
@@ -42,6 +43,7 @@ function setUp({
     backend,
     keepFreeBytes: KEEP,
     writeable,
+    isInBucket,
     clock,
     log: {
       ...log,
@@ -277,6 +279,14 @@ describe("failed writes", () => {
     watch.begun();
     await watch.probe();
     expect(disk.probe).toHaveBeenCalledTimes(1);
+  });
+
+  test("advise checking the credentials, and no disk, if the backend is a bucket", async () => {
+    const { watch, disk } = setUp({ isInBucket: true });
+    disk.probe = () => Promise.reject(new Error("ExpiredToken"));
+    watch.begun();
+    await watch.probe();
+    expect(watch.reason).toContain("ExpiredToken. Check the S3 server, and this node's credentials");
   });
 
   test.each([

@@ -109,7 +109,7 @@ export function denyAll(label: string): Statement {
   return { label, denies: true, actions: new Set(ACTIONS), resources: [Pattern.prefix("")] };
 }
 
-/** Parses JSON. Throws BAD_REQUEST if it is too long, or repeats a field, of which JSON.parse would keep only the last. */
+/** Throws BAD_REQUEST if the text is too long, is no JSON, or repeats a field, which JSON.parse would hide. */
 export function parsePolicyJson(text: string): unknown {
   if (Buffer.byteLength(text.replace(`"Id":"${MINIO_ID}",`, "")) > POLICY_MAX_BYTES)
     throw refusal(`a policy has at most ${POLICY_MAX_BYTES} bytes`);

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ProcessCluster, post, until } from "../../support/processes/processes.ts";
+import type { StatusOfAll } from "../../../src/protocol/status.ts";
+import { eventually, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
@@ -9,7 +10,15 @@ afterAll(() => folders.removeAll());
 const FIRST = "the first secret";
 const SECOND = "the second secret";
 
-test("the cluster secret can be changed in a running cluster without a failed upload", async () => {
+function expectNamedAsDiffering(cluster: ProcessCluster, differing: readonly NodeProcess[]): Promise<void> {
+  return eventually(async () => {
+    const { notices } = await cluster.node(0).json<StatusOfAll>("/status/?notices");
+    const text = notices.find(({ code }) => code === "secrets_differ")?.text ?? "";
+    expect(text.match(/http:[\w/.:]+\d/g) ?? []).toEqual(differing.map(({ url }) => url).sort());
+  });
+}
+
+test("the cluster secret can be changed in a running cluster without a failed upload, and the status follows it", async () => {
   const folder = await folders.make();
   const file = join(folder, "secret");
   const old = join(folder, "secret-old");
@@ -35,6 +44,7 @@ test("the cluster secret can be changed in a running cluster without a failed up
         node.signal("SIGHUP");
         await until("the node has read the secrets", async () => (reloads()[i] as number) > before);
         await upload();
+        await expectNamedAsDiffering(cluster, cluster.nodes.slice(i + 1));
       }
     };
     await change(FIRST, SECOND);

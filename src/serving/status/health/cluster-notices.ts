@@ -123,6 +123,7 @@ function deadMember(
   }
   const remedy =
     "Start it again, with an empty drive if its own has failed. " +
+    `A plain node then needs CASK_UUID=${quoted(uuid)}. ` +
     (hasSpareNode ? "After CASK_REPAIR_GRACE, its replicas are rebuilt on other nodes. " : "") +
     `If it will never return, remove it: "cask remove ${quoted(uuid)}", or "cask retire HOST" for a whole machine. ` +
     "Until then, unknown keys may be answered with 503 instead of 404.";
