@@ -36,6 +36,7 @@ function metricsOf(sources: object = {}): Metrics {
     antiEntropy: { status: () => REPAIR },
     backupStatus: () => null,
     indexStatus: () => null,
+    certificate: () => undefined,
     cache: { figures: () => ({ blobs: 1, bytes: 2, max_bytes: 3, hits: 4, misses: 5 }) },
     s3Figures: () => null,
     lostFiles: { counts: null },

@@ -255,6 +255,7 @@ test("the metrics show the figures of all parts", async () => {
           drain: { lacking: 28 },
         }),
       },
+      certificate: () => undefined,
       gossip: () => ({
         healthScore: 29,
         packetsOut: amount(30),

@@ -130,6 +130,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       volumeTouchedByMinio: () => null,
       refusedReloads: () => [],
       certificate: () => undefined,
+      secretsDigest: () => "digest",
       indexStatus: none,
       webhooks: { status: () => status.events },
       s3Figures: none,
