@@ -123,8 +123,9 @@ function parametersIn(query: string): Map<string, string> {
       assertHarmless(name, name, value);
       parameters.set(name, value);
     } else {
-      // Anything but a plain name may be the rest of a password with a question mark.
-      throw refusal(`cask does not support the parameter ${/^\w+$/.test(name) ? name : "after the ?"}; remove it`);
+      // Before an at sign, the name may be a part of a password with a question mark.
+      const shown = query.includes("@") ? "after the ?" : name;
+      throw refusal(`cask does not support the parameter ${shown}; remove it`);
     }
   }
   return parameters;

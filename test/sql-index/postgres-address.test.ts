@@ -11,7 +11,7 @@ test.each([
   ["postgres://one,two/cask", {}, "one host"],
   ["postgres://one:5432,two:5432/cask", {}, "one host"],
   ["postgres://cask:12#34@db/cask", {}, "encoded"],
-  ["postgres://cask:12?34@db/cask", {}, "the parameter after the ?"],
+  ["postgres://cask:12?ab=34@db/cask", {}, "the parameter after the ?"],
 ])("%s with %j is refused", (address, env, reason) => {
   expect(() => connectionStringsOf(address, env)).toThrow(reason);
 });
