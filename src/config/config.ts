@@ -3,13 +3,14 @@ import { customCleanEnv, EnvMissingError } from "envalid";
 import { CaskError } from "../core/errors.ts";
 import { sizesFor } from "../core/memory/budget.ts";
 import { readEnvironment } from "./environment.ts";
-import { weakenedLogin } from "./index-login.ts";
+import { unsupportedLogin } from "./index-login.ts";
 import { formerLocalSecrets } from "./local-secret.ts";
 import { budgetOf } from "./memory-setting.ts";
 import { processVariables } from "./process-variables.ts";
 import { conflicts, isScrubConfigured, misreadSettings, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
+import { defaultStateFolder } from "./state-folder.ts";
 import { mayBeUnmounted, TransientRefusal } from "./transient-refusal.ts";
 import { unknownNames } from "./unknown-names.ts";
 import type { Setting } from "./validators.ts";
@@ -70,7 +71,7 @@ export function loadConfig(variables: Environment, origins: Environment = {}): L
         ...conflicts(values as Partial<Values>),
         ...unknownNames(env),
         ...misreadSettings(env),
-        ...weakenedLogin(env),
+        ...unsupportedLogin((values as Partial<Values>).CASK_INDEX, env),
       ];
       report(
         [...problems.values(), ...invalid(others, env), ...together].map((problem) => withOrigins(problem, origins)),
@@ -118,7 +119,7 @@ function adviceOn(error: Error, value: string | undefined): string {
 /** Adds the defaults that depend on other settings. `env` is `variables` with the contents of their files. */
 function complete(values: Values, env: Environment, variables: Environment) {
   const root = path.resolve(values.CASK_DISK_BACKEND_ROOT);
-  const ownState = values.CASK_BACKEND === "disk" ? root : path.resolve("data", `state-${values.CASK_PORT}`);
+  const ownState = values.CASK_BACKEND === "disk" ? root : defaultStateFolder(values.CASK_PORT);
   const scheme = values.CASK_SSL_CERT ? "https" : "http";
   const { CASK_ACCESS_KEYS: keys, CASK_ADMIN_KEY: admin } = values;
   // Cockatiel promises that an upload needs no more than CASK_WRITE_QUORUM nodes, even if that is one.

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { CACHE_BUCKET } from "../access/access.ts";
 import { diskIdOf } from "../core/disk-id.ts";
 import { networkShareOf } from "../core/network-share.ts";
@@ -13,6 +14,7 @@ import { healthCheck } from "../serving/status/health-check.ts";
 import { takeSurvey } from "../serving/status/survey.ts";
 import type { buildAccess } from "./access.ts";
 import type { ContinuousBackup } from "./backup/continuous-backup.ts";
+import type { Certificates } from "./certificates.ts";
 import type { DeclaredBuckets } from "./declared-buckets.ts";
 import type { buildEvents } from "./events.ts";
 import { minioMetricsReader } from "./gauges.ts";
@@ -29,6 +31,7 @@ export interface Parts extends NodeParts, ReturnType<typeof buildEvents>, Return
   readonly bound: { port: number };
   /** Why the last reload of each kind of file was refused, until one succeeds. */
   readonly refusedReloads: Map<"settings" | "certificates", string>;
+  readonly certificates: Certificates;
   readonly guards: ReturnType<typeof buildAccess>;
   readonly lostFiles: StatusContext["lostFiles"];
   readonly lostBlobs: StatusContext["lostBlobs"];
@@ -80,8 +83,10 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
     backendKind: parts.config.CASK_BACKEND,
     metadataShare: networkShareOf(parts.config.CASK_STATE_DIR),
     diskId: parts.config.CASK_BACKEND === "disk" ? diskIdOf(parts.config.CASK_DISK_BACKEND_ROOT) : undefined,
+    secretsDigest: () => hash("sha256", `secrets ${members.nodeSecrets()}`).slice(0, 16),
     volumeTouchedByMinio: () => parts.minioWatch?.touchedVolume ?? null,
     refusedReloads: () => [...parts.refusedReloads.values()],
+    certificate: () => parts.certificates.firstToExpire,
     s3Figures: parts.opened.s3Figures,
     backupStatus: parts.continuousBackup.status,
     indexStatus: () => parts.index?.status() ?? null,

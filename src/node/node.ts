@@ -35,7 +35,7 @@ import { notReadyBecause } from "../serving/status/readiness.ts";
 import { type OpenedBackend, openBackend } from "../storage/open.ts";
 import { buildAccess } from "./access.ts";
 import { buildContinuousBackup } from "./backup/continuous-backup.ts";
-import { Certificates } from "./certificates.ts";
+import { Certificates, type CertificatesOptions } from "./certificates.ts";
 import { baseContext, mainPortContexts, type Parts, s3Context, statusContext } from "./contexts.ts";
 import { DeclaredBuckets } from "./declared-buckets.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -199,7 +199,7 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     declaredBuckets,
     workers,
     bound: { port: 0 },
-    refusedReloads: new Map(),
+    ...buildReloading(built),
   };
   const base = baseContext(parts);
   const status = statusContext(parts, base);
@@ -228,11 +228,11 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     },
     async renew(read) {
       parts.auditFile?.reopen();
-      await servers.certificates.reload(listening(servers));
+      await parts.certificates.reload(listening(servers));
       if (read) renewSettings(read);
     },
     async stop() {
-      servers.certificates.stop();
+      parts.certificates.stop();
       await parts.continuousBackup.stop();
       await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
       built.objectLayer.objects.feed.stop();
@@ -284,7 +284,7 @@ async function start(parts: Parts, servers: Servers) {
     return ports;
   });
   parts.bound.port = port;
-  servers.certificates.watch(listening(servers));
+  parts.certificates.watch(listening(servers));
   parts.webhooks.start();
   const url = config.CASK_BASE_URL.replace(/:0$/, `:${port}`);
   const { store } = replicas.backend;
@@ -326,6 +326,19 @@ function builtAtFirstUse(build: () => Promise<RequestListener>): RequestListener
   };
 }
 
+/** The certificates, and the record of refused reloads that they share with the settings. */
+function buildReloading(options: CertificatesOptions): Pick<Parts, "certificates" | "refusedReloads"> {
+  const refusedReloads: Parts["refusedReloads"] = new Map();
+  const certificates = new Certificates({
+    ...options,
+    onReload(problems) {
+      if (problems.length > 0) refusedReloads.set("certificates", problems.join("; "));
+      else refusedReloads.delete("certificates");
+    },
+  });
+  return { certificates, refusedReloads };
+}
+
 async function buildServers(parts: Parts, base: BaseContext, status: StatusContext) {
   const { config, clock, auditFile } = parts;
   const { address } = parts.machine;
@@ -337,14 +350,7 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   addGauges(parts.metrics, status);
   const auditing = { access: base.access, cluster: status.cluster, clock, random: parts.random };
   const { CASK_HOST: host, CASK_READ_TIMEOUT: headTimeoutMs } = config;
-  const certificates = new Certificates({
-    ...parts,
-    onReload(problems) {
-      if (problems.length > 0) parts.refusedReloads.set("certificates", problems.join("; "));
-      else parts.refusedReloads.delete("certificates");
-    },
-  });
-  const listening = { headTimeoutMs, host, ...certificates.serverOptions, clock, log: parts.log };
+  const listening = { headTimeoutMs, host, ...parts.certificates.serverOptions, clock, log: parts.log };
   const wrapped = (port: string, handler: RequestListener) =>
     auditFile ? audited(auditing, auditFile, port, batched(handler)) : batched(handler);
   const serve = (portSetting: "CASK_COCKATIEL_PORT" | "CASK_S3_API_PORT", handler: RequestListener, ownHost = host) => {
@@ -379,7 +385,6 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   });
   return {
     dashboard,
-    certificates,
     contexts,
     releaseS3: s3Release.resolve,
     main,

@@ -1,3 +1,4 @@
+import type { X509Certificate } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../access/access.ts";
 import type { AdminSessions } from "../access/admin-sessions.ts";
@@ -245,12 +246,16 @@ export interface StatusContext extends BaseContext {
   readonly backendKind: string;
   /** The network file system that holds the metadata database, or null. */
   readonly metadataShare: string | null;
+  /** Returns a digest of the cluster secrets, which no client may see. */
+  readonly secretsDigest: () => string;
   /** See `diskIdOf`. */
   readonly diskId: string | undefined;
   /** Returns the volume to which MinIO has written since its takeover, or null. */
   readonly volumeTouchedByMinio: () => string | null;
   /** Returns why files with settings or certificates were refused at their last reload. */
   readonly refusedReloads: () => readonly string[];
+  /** Returns the first to expire of the certificates that this node serves and their authorities, if it has TLS. */
+  readonly certificate: () => Pick<X509Certificate, "subject" | "validFromDate" | "validToDate"> | undefined;
   readonly s3Figures: () => S3Figures | null;
   readonly writes: WriteState;
   readonly put: Put;

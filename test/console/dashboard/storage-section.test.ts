@@ -129,6 +129,8 @@ test("the dashboard asks the live members, and waits a second for them", async (
       backupStatus: () => null,
       volumeTouchedByMinio: () => null,
       refusedReloads: () => [],
+      certificate: () => undefined,
+      secretsDigest: () => "digest",
       indexStatus: none,
       webhooks: { status: () => status.events },
       s3Figures: none,
