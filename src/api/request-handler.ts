@@ -1,6 +1,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { unescape as decoded } from "node:querystring";
-import { pageOfPurpose, redirect, sendRefusal } from "../console/routes.ts";
+import { pageOfPurpose, redirect, sendLinkRefusal, sendRefusal } from "../console/routes.ts";
 import { ANONYMOUS } from "../core/access-key.ts";
 import { CaskError } from "../core/errors.ts";
 import type { Key } from "../core/key.ts";
@@ -131,8 +131,10 @@ function handle({ contexts, app }: MainPort, req: IncomingMessage, res: ServerRe
   openAccount(req, res, () => senderOf(contexts, req));
   // A download replaces this. Blobs by hash are left out only because a header that is set early slows their responses.
   if (!blobRoute) res.setHeader("cache-control", "no-store");
-  const fail = (error: unknown) =>
-    sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
+  const fail = (error: unknown) => {
+    if (/[?&]signature=/.test(url)) sendLinkRefusal(context, res, error);
+    else sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
+  };
   if (!authorize(contexts, { req, res, found, route, fail }, doubt)) return;
 
   const posted = req.method === "POST" ? POSTS[url] : undefined;
@@ -184,7 +186,8 @@ function checkRouteOrLink(context: BaseContext, req: IncomingMessage, route: Rou
 
 /** Shared caches keep no response to a request with `Authorization`, but they don't know the cookie. */
 function admitLogin({ logins }: ConsoleContext, route: Route | undefined, res: ServerResponse): void {
-  const isOpen = route && needOf(route, res.req) === "nothing";
+  // The handler of the metrics decides for itself, because a setting may make them public.
+  const isOpen = route && route.name !== "metrics" && needOf(route, res.req) === "nothing";
   if (!isOpen && logins.admit(res.req)) res.setHeader("cache-control", "private, no-store");
 }
 

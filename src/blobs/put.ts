@@ -115,6 +115,7 @@ export class Put {
       this.outcomes.note(
         failures.join("; ") || "too few nodes accept uploads",
         (2 * copies.length >= wanted && this.reachesHalf()) || this.isClusterShort(),
+        this.hasOutage(),
       );
     const noSpace = replicated.noSpace || (copies.length + failures.length === 0 && writes.isLow);
     return { ...replicated, noSpace, key: upload.key };
@@ -123,7 +124,11 @@ export class Put {
   /** Counts an upload that ended with this error, unless its client is at fault. */
   noteFailure(error: unknown): void {
     if (!(error instanceof CaskError && OWN_FAULTS.has(error.code))) return;
-    this.outcomes.note(error.message, this.isClusterShort());
+    this.outcomes.note(error.message, this.isClusterShort(), this.hasOutage());
+  }
+
+  private hasOutage(): boolean {
+    return !this.options.view().nodes.every(isReached);
   }
 
   /** Whether too few nodes accept uploads, although this one is neither cut off nor alone with a broken disk. */

@@ -10,10 +10,11 @@ import { programFile } from "../core/program-files.ts";
 import { localHost } from "../launch/planner.ts";
 import { type Child, type PlannedNode, Supervisor } from "../launch/supervisor.ts";
 import { SUPERVISED } from "../node/supervised.ts";
+import type { StartCommands } from "../protocol/status.ts";
 
 /** After this time, `cask start` says which node it waits for. */
 const SLOW_START_MS = 30_000;
-const MAIN = fileURLToPath(programFile("main.js").href);
+export const MAIN = fileURLToPath(programFile("main.js").href);
 
 export interface LocalNode extends PlannedNode {
   readonly url: string;
@@ -29,9 +30,17 @@ export class LocalCluster {
   private readonly ended: Promise<unknown>;
   private isReady = false;
 
-  /** `onEnd`: called if a node ends by itself after `ready`. It stays down, so that people can try out failures. */
-  constructor(settings: readonly Environment[], env: Environment, onEnd: (node: LocalNode) => void) {
-    this.nodes = settings.map((each) => localNode(each, env));
+  /**
+   * `onEnd`: called if a node ends by itself after `ready`. It stays down, so that people can try out failures. The
+   * dashboards of the others then show its entry in `startCommands`.
+   */
+  constructor(
+    settings: readonly Environment[],
+    env: Environment,
+    onEnd: (node: LocalNode) => void,
+    startCommands: StartCommands = {},
+  ) {
+    this.nodes = settings.map((each) => localNode(each, env, startCommands));
     this.supervisor = new Supervisor(this.nodes, {
       clock: this.clock,
       log: silentLogger(),
@@ -83,19 +92,20 @@ function didNotStart(child: Child): CaskError {
   return new MultilineError("INTERNAL", `the node at ${node.url} did not start (${how}):\n${lastLines(node)}`);
 }
 
-function localNode(settings: Environment, env: Environment): LocalNode {
+function localNode(settings: Environment, env: Environment, startCommands: StartCommands): LocalNode {
   const folder = settings["CASK_DISK_BACKEND_ROOT"] as string;
   mkdirSync(path.dirname(path.resolve(folder)), { recursive: true });
   const log = folder.replace(/\/*$/, ".log");
   const pid = folder.replace(/\/*$/, ".pid");
   const others = Object.entries(env).filter(([name]) => !name.startsWith("CASK_"));
+  const args = [MAIN, SUPERVISED, JSON.stringify(startCommands)];
   const s3Host = localHost(settings["CASK_S3_API_HOST"] || settings["CASK_HOST"]);
   return {
     url: settings["CASK_BASE_URL"] as string,
     s3Url: `${settings["CASK_SSL_KEY"] ? "https" : "http"}://${s3Host}:${settings["CASK_S3_API_PORT"]}`,
     folder,
     log,
-    command: async () => ({ args: [MAIN, SUPERVISED], env: { ...Object.fromEntries(others), ...settings } }),
+    command: async () => ({ args, env: { ...Object.fromEntries(others), ...settings } }),
     capture: (child) => keepFiles(child, log, pid),
   };
 }

@@ -2,8 +2,9 @@ import type { Environment } from "../config/config.ts";
 import { withLocalSecret } from "../config/local-secret.ts";
 import { formatCount } from "../core/format.ts";
 import { quoted } from "../core/printable.ts";
+import { startCommandsOf } from "../launch/start-commands.ts";
 import { planLocalNodes } from "../launch/start-plan.ts";
-import { LocalCluster, type LocalNode, lastLines } from "./local-cluster.ts";
+import { LocalCluster, type LocalNode, lastLines, MAIN } from "./local-cluster.ts";
 import type { Terminal } from "./terminal.ts";
 
 const KEYS = ["CASK_ACCESS_KEYS", "CASK_ADMIN_KEY"];
@@ -30,7 +31,9 @@ export async function start(
   const firstFolder = planned[0]?.["CASK_DISK_BACKEND_ROOT"];
   const settings = planned.map((node) => withLocalSecret(node, firstFolder));
   terminal.note(`Starting ${formatCount(folders.length, "node")}:`);
-  const cluster = new LocalCluster(settings, env, (node) => reportEnd(terminal, cluster, node));
+  const startCommands = startCommandsOf({ places: folders, planned, env, program: MAIN });
+  const onEnd = (node: LocalNode) => reportEnd(terminal, cluster, node, startCommands[node.url]);
+  const cluster: LocalCluster = new LocalCluster(settings, env, onEnd, startCommands);
   const stopped = new Promise<void>((resolve) => {
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, resolve);
   });
@@ -57,9 +60,13 @@ export async function start(
   }
 }
 
-function reportEnd(terminal: Terminal, { running }: LocalCluster, node: LocalNode): void {
+function reportEnd(terminal: Terminal, { running }: LocalCluster, node: LocalNode, command: string | undefined): void {
   const urls = running.map(({ url }) => url).join(" and ");
   terminal.note(["", `The node at ${node.url} ended. The last lines of its log:`, ...lastLines(node).split("\n")]);
+  if (urls && command) {
+    terminal.note([`Still running: ${urls}. To start the node again, run this in another terminal:`, `  ${command}`]);
+    return;
+  }
   terminal.note(
     `${urls ? `Still running: ${urls}` : "No node is left"}. To start the node again, press Ctrl-C and repeat the command.`,
   );

@@ -6,18 +6,21 @@ import { STATUS_OF_CODE } from "../http/transfer/responses.ts";
 import { POLICY_MAX_BYTES } from "../iam/policy/document.ts";
 import { pathTo } from "../protocol/routes.ts";
 import { S3Error } from "../serving/rules/s3-error.ts";
+import { OutdatedForm, type SentForm } from "./sent-form.ts";
 
 /** A form that failed, with what was entered. */
 export interface Rejection {
   readonly fields: URLSearchParams;
   readonly problem: string;
+  /** The form showed an outdated state. It must now show the present one, instead of what was entered. */
+  readonly isOutdated?: boolean;
 }
 
 /** Returns the status and message of an error that the user can correct. Rethrows all others. */
-export function correctable(error: unknown): { readonly status: number; readonly problem: string } {
+export function correctable(error: unknown): Omit<Rejection, "fields"> & { readonly status: number } {
   if (error instanceof S3Error) return { status: error.status, problem: error.advice };
   if (!(error instanceof CaskError) || STATUS_OF_CODE[error.code] >= 500 || error.code === "UNAUTHORIZED") throw error;
-  return { status: STATUS_OF_CODE[error.code], problem: error.message };
+  return { status: STATUS_OF_CODE[error.code], problem: error.message, isOutdated: error instanceof OutdatedForm };
 }
 
 /** Renders a form's error. It takes the focus, so that the browser scrolls to the form. A page has at most one. */
@@ -68,6 +71,14 @@ export function policyEditor(label: string, text: string | null, problem?: strin
 ${text}</textarea></label>${errorContext}`;
 }
 
+/** Keeps the text of an outdated form, whose editor now shows the present policy. */
+export function unsavedPolicy(text: string | null): Html | false {
+  return (
+    Boolean(text) &&
+    html`<details><summary>The text that was not saved</summary><pre tabindex="0">${text}</pre></details>`
+  );
+}
+
 /** Indents a policy, unless it would be too large to save again. Browsers send line ends as two bytes. */
 export function indented(policy: string): string {
   const text = JSON.stringify(JSON.parse(policy), null, 2);
@@ -82,6 +93,16 @@ export function hiddenFields(fields: Iterable<readonly [string, string]>): Html[
 export function tagFields(fields: URLSearchParams): [key: string, value: string][] {
   const values = fields.getAll("value");
   return fields.getAll("tag").flatMap((key, i) => (key === "" ? [] : [[key, values[i] ?? ""]]));
+}
+
+/**
+ * Throws BAD_REQUEST for a new row with a value but no key. In the first `storedCount` rows, that removes the tag.
+ */
+export function checkTagRows(fields: URLSearchParams, storedCount: number): void {
+  const keys = fields.getAll("tag");
+  const value = fields.getAll("value").at(keys.length - 1);
+  if (keys.length > storedCount && keys.at(-1) === "" && value)
+    throw new CaskError("BAD_REQUEST", `the tag with the value “${value.slice(0, 256)}” needs a key`);
 }
 
 export function tagInputs(tags: readonly (readonly [string, string])[], maxCount: number): Html[] {
@@ -102,14 +123,24 @@ export interface Confirmation {
   readonly more?: Html | false;
 }
 
+/** Ends an action that needs a confirmation. As an error, it keeps `SentForm.once` from taking the action for done. */
+export class NeedsConfirmation extends Error {
+  readonly question: Confirmation;
+
+  constructor(question: Confirmation) {
+    super(question.title);
+    this.question = question;
+  }
+}
+
 /** Sends a form again, with `confirmed`. */
 export function confirmationPage(
   { title, warning, button, more }: Confirmation,
-  fields: URLSearchParams,
+  form: SentForm,
   action: string,
   back: string,
 ) {
-  const body = html`<form method="post" action="${action}">${hiddenFields(fields)}
+  const body = html`<form method="post" action="${action}">${hiddenFields(form.fields)}${form.guardFields()}
 <p class="notice" data-level="bad" role="alert">${warning}</p>${more}
 <p><a class="button" href="${back}">Cancel</a> <button class="danger" name="confirmed" value="yes">${button}</button></p>
 </form>`;

@@ -20,7 +20,7 @@ export function uploadedPage(result: PutResult): Html {
   return html`
 <p class="notice" data-level="${success ? "good" : "bad"}">${text}</p>
 ${success ? null : html`<p>${tooFewReplicas(result).message}</p>`}
-<p>Blob hash: <a class="mono" href="${pathTo("file", key)}">${key}</a> · <a href="${pathTo("copies", key)}">show its replicas</a></p>
+<p>Blob hash: <a class="mono" href="${pathTo("file", key)}">${key}</a> · <a href="${pathTo("buckets")}?prefix=${key}">show its replicas</a></p>
 <p><a href="${pathTo("upload")}">Upload another file</a></p>`;
 }
 
@@ -72,6 +72,11 @@ export function logoutPage(isDone: boolean, hasLogin: boolean): Html {
   if (!isDone) return html`<p class="notice" data-level="warn">${advice}</p>`;
   return html`<p class="notice" data-level="good">You are logged out.</p>
 <p><a href="/">Log in again</a></p>`;
+}
+
+/** For the recipient of a share link, who has no use for a way back into the console. */
+export function brokenLinkPage(message: string): Html {
+  return html`<p class="notice" data-level="bad">${message.charAt(0).toUpperCase()}${message.slice(1)}.</p>`;
 }
 
 export function errorPage(code: string, message: string, back: string): Html {

@@ -46,7 +46,7 @@ export function layout({
   );
   const logoutLink = html`<a id="log-out" href="${pathTo("logout")}">Log out</a>`;
   const account = html`<span class="account"><span class="hidden">Logged in as</span> <b>${user}</b> ${logoutLink}</span>`;
-  const all = [...new Set(["times.js", ...scripts, ...(user === undefined ? [] : ["account.js"])])];
+  const all = [...new Set(["times.js", "forms.js", ...scripts, ...(user === undefined ? [] : ["account.js"])])];
   const brand = html`<a class="brand" href="${isSingleServer ? pathTo("buckets") : "/"}">cask</a>`;
   const statusLink = mayInspect ? html` · <a href="${pathTo("status")}">status as JSON</a>` : null;
   const page = html`<!doctype html>

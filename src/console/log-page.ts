@@ -5,7 +5,9 @@ import { time } from "./time.ts";
 const LEVEL_CLASS: Record<string, string> = { warn: "warn", error: "bad", fatal: "bad" };
 
 export function logPage(lines: readonly LogLine[]): Html {
-  const rows = [...lines].reverse().map(
+  // The line that counts repetitions is written up to a minute after the last of them, whose time it has.
+  const newestFirst = lines.toReversed().sort((a, b) => Date.parse(b.time) - Date.parse(a.time));
+  const rows = newestFirst.map(
     ({ time: at, level, message, fields }) => html`<tr><td>${time(at)}</td>
 <td class="${LEVEL_CLASS[level] ?? ""}">${level}</td><td class="wide">${message} <small class="mono">${fields}</small></td></tr>`,
   );

@@ -15,6 +15,7 @@ import { machinesOf } from "../serving/status/machines.ts";
 import { nameOf, statusJson } from "../serving/status/status.ts";
 import { sendAsset } from "./assets.ts";
 import {
+  brokenLinkPage,
   errorPage,
   type FormFields,
   joinPage,
@@ -26,8 +27,17 @@ import {
 } from "./forms.ts";
 import { layout, type Page } from "./layout.ts";
 import { logPage } from "./log-page.ts";
-import { LOGGED_OUT, loginPage, ownPath, QUIET_CHALLENGE, usesLoginPage } from "./login-page.ts";
+import {
+  LOGGED_OUT,
+  loginPage,
+  ownPath,
+  pageAfterLogin,
+  QUIET_CHALLENGE,
+  reasonForLogin,
+  usesLoginPage,
+} from "./login-page.ts";
 import { nodePage } from "./node-page.ts";
+import { withActionId } from "./sent-form.ts";
 
 /** Pages for people. They show the same values as the JSON routes. */
 export function pageRoutes(context: ConsoleContext): Router {
@@ -208,6 +218,15 @@ export function sendErrorPage(context: PageContext, res: ServerResponse, thrown:
   sendRefusal(context, res, thrown, page);
 }
 
+/** Sends the refusal of a share link. A browser gets a page. */
+export function sendLinkRefusal(context: PageContext, res: ServerResponse, thrown: unknown): void {
+  const page = ({ message }: CaskError) => {
+    setPageHeaders(res);
+    return pageText(context, res.req, { path: "", title: "This link does not work", body: brokenLinkPage(message) });
+  };
+  sendRefusal(context, res, thrown, page);
+}
+
 /** Like `sendError`, but a browser that needs another key gets the login page with its 401. */
 export function sendRefusal(
   context: PageContext,
@@ -220,8 +239,7 @@ export function sendRefusal(
     return void sendError(req, res, thrown, page ? { ...context, page } : context);
   }
   const user = userOf(context, req);
-  const problem = user && `The access key ${user} does not have permission for that. Log in with another one.`;
-  const content = loginPage(ownPath(req.method === "GET" ? req.url : null), problem);
+  const content = loginPage(pageAfterLogin(req), reasonForLogin(req, user));
   setPageHeaders(res.setHeader("www-authenticate", QUIET_CHALLENGE));
   const error = user ? thrown : new CaskError("UNAUTHORIZED", "you are not logged in: load the page again");
   sendError(req, res, error, { ...context, page: () => pageText(context, req, content) });
@@ -250,7 +268,7 @@ function pageText(context: PageContext, req: IncomingMessage, content: Content):
     mayInspect: access.may(access.callerOf(req), { action: "cask:Inspect", bucket: null }),
     isAdministrator: key !== null && administersAll(key),
   };
-  return layout({
+  const text = layout({
     ...content,
     ...permissions,
     isSingleServer: isSingleServer(context),
@@ -258,6 +276,7 @@ function pageText(context: PageContext, req: IncomingMessage, content: Content):
     name: nameOf(cluster.uuid),
     version,
   });
+  return withActionId(text, context.actions.newId());
 }
 
 function setPageHeaders(res: ServerResponse): void {

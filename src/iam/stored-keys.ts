@@ -291,11 +291,20 @@ export class StoredKeys {
    * on current records, while this node changes no other key or policy, and may throw to refuse the key.
    */
   async add(key: NewKey, secret?: string, check?: () => void): Promise<AccessKey> {
-    const { random, metastore } = this.options;
-    const made = { ...key, secret: secret ?? random.hex(SECRET_BYTES) };
+    const { metastore } = this.options;
+    const made = { ...key, secret: secret ?? this.newSecret() };
     const needsPermissions = !key.policies && !key.isUser;
     await this.store(made, { createdMs: metastore.clock.wallMs(), needsPermissions, check });
     return made;
+  }
+
+  newSecret(): string {
+    return this.options.random.hex(SECRET_BYTES);
+  }
+
+  /** Rejects as `add` would for this name. */
+  async assertNameIsFree(name: string): Promise<void> {
+    if (this.isConfigured(name) || (await this.currentNamed(name))) throw nameTaken(name);
   }
 
   /**

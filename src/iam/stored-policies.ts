@@ -87,10 +87,16 @@ export class StoredPolicies {
     return new Map([...BUILT_IN, ...this.intactTexts()]);
   }
 
-  /** Adds or replaces a policy. Resolves when no node authorises by the old one. */
-  async put(name: string, text: string): Promise<void> {
+  /**
+   * Adds or replaces a policy. Resolves when no node authorises by the old one. `check` gets the present text, or null,
+   * while this node changes no other key or policy. It may throw to refuse the change.
+   */
+  async put(name: string, text: string, check?: (present: string | null) => void): Promise<void> {
     checkPolicy(name, text);
-    await this.keys.change((rows) => this.write(rows, name, text));
+    await this.keys.change((rows) => {
+      check?.(this.textOf(name) ?? null);
+      return this.write(rows, name, text);
+    });
   }
 
   private async write(rows: IamRecords, name: string, text: string): Promise<void> {
@@ -100,10 +106,11 @@ export class StoredPolicies {
     if (stored.get(name) !== text) await rows.putPolicy(name, text);
   }
 
-  /** Removes a policy. Returns false if it did not exist. */
-  remove(name: string): Promise<boolean> {
+  /** Removes a policy. Returns false if it did not exist. For `check`, see `put`. */
+  remove(name: string, check?: (present: string | null) => void): Promise<boolean> {
     return this.keys.change(async (rows) => {
       if (!this.has(name)) return false;
+      check?.(this.textOf(name) ?? null);
       if (!this.keys.policyTexts.has(name)) throw new CaskError("BAD_REQUEST", `the policy ${name} is built in`);
       const user = this.keys.localKeys().find(({ policies }) => policies?.includes(name));
       if (user)

@@ -6,6 +6,7 @@ import { BUILD } from "../core/version.ts";
 import { requestLog } from "../http/server/request-log.ts";
 import { Verifier } from "../objects/verify/verifier.ts";
 import { effectiveCompat } from "../s3/minio/compat.ts";
+import { Actions } from "../serving/actions.ts";
 import type { BaseContext, LivePage, MainPortContexts, S3Context, StatusContext } from "../serving/context.ts";
 import { metricsHandler } from "../serving/metrics-page.ts";
 import { spaceByNode } from "../serving/status/drives.ts";
@@ -124,7 +125,8 @@ export function mainPortContexts(
   const { cluster } = members;
   const { get, put, removeReplica, journal, vouchServer } = parts.blobs;
   const { sessions, logins, browsers } = guards;
-  const page = { ...base, cluster, version: BUILD, settings: config.shown };
+  const actions = new Actions({ ...base, cluster, random: parts.random });
+  const page = { ...base, actions, cluster, version: BUILD, settings: config.shown };
   return {
     browsers,
     blobs: { ...base, cluster, get, put, lostBlobs },
@@ -139,6 +141,7 @@ export function mainPortContexts(
     pages: { ...page, get, put, lostBlobs, dashboard, status, logins, sessions, logRing: parts.logRing },
     peers: {
       ...base,
+      actions,
       storedKeys: guards.storedKeys,
       ...pick(members, "cluster", "placements"),
       ...pick(replicas, "backend", "writes", "localPeer"),
@@ -152,6 +155,7 @@ export function mainPortContexts(
     },
     operators: {
       ...status,
+      actions,
       ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies", "webIdentities"),
       ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
       ...pick(parts, "blobListing", "blobVerifier"),

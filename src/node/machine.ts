@@ -11,6 +11,7 @@ import type { RemotePeer } from "../peer/peer.ts";
 import type { PeerTrust } from "../peer/proof.ts";
 import { isGoNode, type NodeInfo } from "../peer/protocol.ts";
 import { makeTablesInThread } from "../placement/table-thread.ts";
+import type { StartCommands } from "../protocol/status.ts";
 import { type FileSystem, systemFiles } from "../storage/fs/file-system.ts";
 import type { MachineAddress } from "./machine-address.ts";
 import type { OwnDrive } from "./own-drive.ts";
@@ -29,6 +30,8 @@ export interface Machine {
   readonly drive?: OwnDrive | undefined;
   /** The address that the machine's nodes share, if `cask server` runs several drives. */
   readonly address?: MachineAddress | undefined;
+  /** How to start the other nodes again, if `cask start` has started this one. */
+  readonly startCommands?: StartCommands | undefined;
 }
 
 interface PeerDependencies extends PeerTrust {

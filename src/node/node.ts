@@ -332,7 +332,7 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   const needsStandIn = () =>
     status.writes.isFailing || status.writes.isMetadataStuck || !status.replicator.provides("clientService");
   const refusesUploads = () => needsStandIn() || status.writes.hasLackedRoom;
-  const dashboard = new Dashboard(status);
+  const dashboard = new Dashboard(status, parts.machine.startCommands);
   const contexts = mainPortContexts(parts, base, status, dashboard);
   addGauges(parts.metrics, status);
   const auditing = { access: base.access, cluster: status.cluster, clock, random: parts.random };

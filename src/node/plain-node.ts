@@ -4,7 +4,8 @@ import { SUPERVISED } from "./supervised.ts";
 
 /** Runs the node that the environment describes. `args`: the arguments after `main.js`. */
 export function runPlainNode(args: readonly string[]): Promise<void> {
-  return runNode({ isSupervised: args[0] === SUPERVISED });
+  if (args[0] !== SUPERVISED) return runNode();
+  return runNode({ isSupervised: true, startCommands: JSON.parse(args[1] ?? "{}") });
 }
 
 /** The build calls this for the compile cache (`core/bundles.ts`), because a plain node gossips by default. */

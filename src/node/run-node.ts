@@ -17,7 +17,7 @@ import { fitHeap, fitProcess } from "./memory.ts";
 import { createNode } from "./node.ts";
 import { serveSupervisor } from "./supervised.ts";
 
-export interface RunOptions extends Pick<Machine, "drive" | "address"> {
+export interface RunOptions extends Pick<Machine, "drive" | "address" | "startCommands"> {
   /** Returns the settings. May throw BAD_CONFIG. */
   readonly read?: () => GivenSettings;
   /** Whether a `Supervisor` has started this process. */
@@ -48,6 +48,7 @@ async function main({
   isSupervised,
   drive,
   address,
+  startCommands,
   onListening,
   onStart,
 }: RunOptions): Promise<void> {
@@ -73,7 +74,7 @@ async function main({
   };
   const node = await createNode({
     config,
-    machine: { ...thisMachine, drive, address },
+    machine: { ...thisMachine, drive, address, startCommands },
     log,
     logRing,
     onFatal: (error) => {

@@ -34,7 +34,7 @@ const TABLE = {
   copies: { at: ["/file/<key>/copies/"], methods: { GET: "inspect" } },
   file: { at: ["/file/<key>/"], methods: { GET: "read", PUT: "write", DELETE: "operate" } },
   share: { at: ["/share/<key>/"], methods: { GET: "read" } },
-  overview: { at: [PATH.overview], methods: { POST: "node" } },
+  overview: { at: [PATH.overview, PATH.action], methods: { POST: "node" } },
   local: { at: [PATH.local], methods: { POST: "node" } },
   has: { at: [PATH.has, PATH.describe, PATH.uploads], methods: { POST: "node" } },
   batch: { at: [PATH.batch, PATH.fetch], methods: { POST: "node" } },

@@ -61,6 +61,7 @@ import type { IndexStatus } from "../sql-index/sql-index.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import type { S3Figures } from "../storage/s3/usage.ts";
+import type { Actions } from "./actions.ts";
 import type { AuditFile } from "./audit/audit-file.ts";
 import type { BackupSeals } from "./backup-seals.ts";
 
@@ -158,6 +159,7 @@ export interface BlobContext extends BaseContext {
 
 /** Any route that can answer a browser with a console page. */
 export interface PageContext extends BaseContext {
+  readonly actions: Actions;
   readonly cluster: Cluster;
   readonly version: string;
   /** The node's settings, as `/config/` shows them. Secrets appear as "set". */
@@ -189,6 +191,7 @@ export interface ConsoleContext extends PageContext, BlobContext {
 
 /** `/local/`, which only other nodes call. */
 export interface PeerContext extends BaseContext {
+  readonly actions: Pick<Actions, "stateOf">;
   readonly cluster: Cluster;
   readonly placements: Placements;
   readonly secrets: SecretCheck;

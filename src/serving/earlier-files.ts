@@ -49,11 +49,12 @@ export async function admitRestoring(
   return restorable(access, caller, version);
 }
 
-/** Stores an earlier version again. */
+/** Stores an earlier version again. Without `expected`, the headers of the request give the condition. */
 export async function restoreEarlier(
   { context, req, res }: ObjectExchange,
   place: Pick<ObjectVersion, "bucket" | "name">,
   id: string,
+  expected?: NewObject["expected"],
 ): Promise<Pick<StoredObject, "version" | "isNew">> {
   const { objects } = context;
   checkRestoring({ context, req }, place);
@@ -61,7 +62,7 @@ export async function restoreEarlier(
   const source = { ...(await admitRestoring({ context, req }, kept)), expiresMs: null };
   const to = {
     ...place,
-    expected: await expectedBy(objects, place, req.headers),
+    expected: expected ?? (await expectedBy(objects, place, req.headers)),
     copyOf: source.details.copyOf ?? id,
     uploader: context.access.keyFor(req)?.name,
   };

@@ -171,6 +171,7 @@ test("prefixes get definite answers, and only conditions and wildcards do not", 
 });
 
 test("a policy with more prefixes than rows is not shown as private", async () => {
+  await node.s3(BOSS, "PUT /many");
   await post("/files/many/?settings=access", {
     public: "some",
     prefixes: [...Array(60).keys()].map((i) => `${i}/`).join("\n"),
@@ -187,6 +188,7 @@ test("a disabled access key and its service account have no access", async () =>
 });
 
 test("the CORS text shows the server's default until a rule replaces it", async () => {
+  await node.s3(BOSS, "PUT /cors");
   expect(await page("/files/cors/?settings")).toContain("Any origin may send");
   await post("/files/cors/?settings=cors", { origins: "https://a.example", methods0: "GET" });
   expect(await page("/files/cors/?settings")).toContain("<p>https://a.example may send GET to the S3 API. Requests");
@@ -214,6 +216,7 @@ test("a policy from MinIO is shown without its mark, and keeps its meaning when 
 });
 
 test("an administrator can find and delete a bucket policy that denies everything", async () => {
+  await node.s3(BOSS, "PUT /shut");
   await post("/files/shut/?settings=policy", { policy: forEverybody(deny("*", "shut shut/*")) });
   expect(await page("/files/")).toContain("Settings of shut");
   expect(await page("/files/shut/?settings")).toContain("Delete policy");

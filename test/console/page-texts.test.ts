@@ -28,7 +28,8 @@ import { reportOf, surveyOf } from "../support/fakes/surveys.ts";
 function textOf({ text }: Html): string {
   const meaningful =
     /\b(?:href|value|download|aria-sort|aria-current|data-level)="[^"]+"|\b(?:checked|selected|checkbox)\b/g;
-  const plain = text.replaceAll("</tr>", "\n").replaceAll(
+  const withoutDigests = text.replaceAll(/<input type="hidden" name="shown"[^>]*>/g, "");
+  const plain = withoutDigests.replaceAll("</tr>", "\n").replaceAll(
     /<[^>]*>/g,
     (tag) =>
       ` ${
@@ -385,6 +386,17 @@ test.each<[string, () => Html]>([
   ],
 ])("a page shows %s", (_what, page) => {
   expect(textOf(page())).toMatchSnapshot();
+});
+
+test("the log is in the order of its times, also where a line counts earlier repetitions", () => {
+  const times = { first: "01", third: "03", "second (once more)": "02" };
+  const lines = Object.entries(times).map(([message, second]) => ({
+    time: `2026-01-02T03:04:${second}.000Z`,
+    level: "warn",
+    message,
+    fields: "",
+  }));
+  expect(logPage(lines).text).toMatch(/third.*second.*first/s);
 });
 
 test("failing and paused workers stand out", () => {

@@ -8,10 +8,11 @@ import {
   saveSettings,
   showSettings,
 } from "../../console/objects/bucket-forms.ts";
-import { showBuckets, showObjects, showSearch } from "../../console/objects/list-pages.ts";
+import { showBuckets, showObjects } from "../../console/objects/list-pages.ts";
 import type { ListPage } from "../../console/objects/long-lists.ts";
 import { answerDetails } from "../../console/objects/object-details.ts";
 import { showPast } from "../../console/objects/past.ts";
+import { showSearch } from "../../console/objects/search.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
@@ -88,9 +89,9 @@ async function listBuckets(exchange: ObjectExchange, query: URLSearchParams): Pr
   const { context, req, res } = exchange;
   const { access, objects } = context;
   const caller = access.callerOf(req);
-  const names = await objects.bucketRequests.list((name) => access.isBucketVisible(caller, name));
-  if (wantsPage(req)) return showBuckets(exchange, names, query);
-  sendJson(res, 200, { buckets: names });
+  const listNames = () => objects.bucketRequests.list((name) => access.isBucketVisible(caller, name));
+  if (wantsPage(req)) return showBuckets(exchange, listNames, query);
+  sendJson(res, 200, { buckets: await listNames() });
 }
 
 /**

@@ -66,10 +66,24 @@ export async function answerObjects(
     if (isEarlier) return sendObject(exchange, await findEarlier(exchange, { bucket, name }, query));
     return sendCurrentObject(exchange, await context.objects.find(bucket, name));
   }
-  const changing = answerChange(exchange, { bucket, name });
+  const answer = req.headers["cask-action"] === undefined ? answerChange : changeOnce;
+  const changing = answer(exchange, { bucket, name });
   if (req.method === "DELETE") return changing;
   const hasBytes = req.method === "PUT" || ["undelete", "restore"].some((each) => queryIn(req).has(each));
   return countUpload(context, changing, () => (hasBytes ? "success" : null));
+}
+
+/** The scripts of the console send both headers. They lack `X-Cask-`, because nodes of 0.10 would refuse that. */
+async function changeOnce(exchange: ObjectExchange, location: ObjectLocation): Promise<void> {
+  const { context, req, res } = exchange;
+  // The requests of a multipart upload can be repeated anyway, and their clients need the real response.
+  const isOfParts = req.url?.includes("?upload") === true;
+  const id = isOfParts ? undefined : req.headers["cask-action"]?.toString();
+  const isFirst = await context.actions.once(req, id, async () => {
+    if (req.headers["cask-bucket"] === "exists") await context.objects.bucketRequests.assertExists(location.bucket);
+    await answerChange(exchange, location);
+  });
+  if (!isFirst) sendJson(res, 200, { ...location, repeated: true });
 }
 
 async function answerChange(exchange: ObjectExchange, { bucket, name }: ObjectLocation): Promise<void> {
@@ -104,7 +118,10 @@ export async function answerPublic(
     const download = { req, caller: context.access.callerOf(req), bucket: location.bucket, scope: location.name };
     return sendCurrentObject(exchange, await publicObject(context, { ...download, action: "s3:GetObject" }, refusal));
   }
-  return sendObject(exchange, await findShared(exchange, location, query), { headers: LINK_HEADERS });
+  const shared = await findShared(exchange, location, query);
+  // Most clients upload text without a charset, and a browser would show it as Windows-1252.
+  const charset = shared.details.type === "text/plain" && { "content-type": "text/plain; charset=utf-8" };
+  return sendObject(exchange, shared, { headers: { ...LINK_HEADERS, ...charset } });
 }
 
 /** Rejects unknown `X-Cask-` headers. If they were ignored, a mistyped expiry would keep the object for ever. */

@@ -1,11 +1,12 @@
 import { type Request, type Response, Router } from "express";
-import { correctable } from "../../console/controls.ts";
+import { correctable, problemNotice } from "../../console/controls.ts";
 import { keyAccess } from "../../console/keys/key-access.ts";
 import { accountForm, type KeyChoices, keyForm, reviewPage } from "../../console/keys/key-forms.ts";
-import { keyPage } from "../../console/keys/key-page.ts";
+import { keyPage, shownKey } from "../../console/keys/key-page.ts";
 import { addedKeyPage, keysPage, noKeysPage } from "../../console/keys/keys-page.ts";
 import { policySections } from "../../console/keys/policies-page.ts";
 import { addressOf, sendPage } from "../../console/routes.ts";
+import { OutdatedForm, type SentForm } from "../../console/sent-form.ts";
 import type { AccessKey } from "../../core/access-key.ts";
 import { CaskError, ignoring } from "../../core/errors.ts";
 import {
@@ -33,7 +34,7 @@ import type { OperatorContext } from "../../serving/context.ts";
 import { ACCOUNT_KEY, parentIdOf } from "../../serving/rules/service-accounts.ts";
 import { secondsIn } from "../share-links.ts";
 import { examplesFor } from "./key-examples.ts";
-import { operation } from "./operation.ts";
+import { formOf, formOperation } from "./operation.ts";
 
 const KEY_MAX_DAYS = 3_650;
 
@@ -53,10 +54,7 @@ async function list(context: OperatorContext, req: Request, res: Response): Prom
     if (access.isOpen) return sendKeysPage(context, res, noKeysPage());
   }
   authorize(context, req, {});
-  const keys = (await storedKeys.list()).map(keyJson).map((key) => {
-    const missing = key.policies?.find((name) => !policies.has(name));
-    return missing ? { ...key, problem: `its policy ${missing} is missing, so it allows nothing` } : key;
-  });
+  const keys = await listedKeys(context);
   const all: KeyList = { keys, needs_old_secret: storedKeys.needsOldSecret() };
   if (!wantsPage(req)) return sendJson(res, 200, all);
   if (req.query["name"] !== undefined) return showKey(context, res, keys, textIn(req.query, "name"));
@@ -65,12 +63,25 @@ async function list(context: OperatorContext, req: Request, res: Response): Prom
   sendKeysPage(context, res, html`${page}${missingSetting === null && policySections(await policies.list())}`);
 }
 
+async function listedKeys({ storedKeys, policies }: OperatorContext): Promise<KeyList["keys"]> {
+  return (await storedKeys.list()).map(keyJson).map((key) => {
+    const missing = key.policies?.find((name) => !policies.has(name));
+    return missing ? { ...key, problem: `its policy ${missing} is missing, so it allows nothing` } : key;
+  });
+}
+
 async function choicesOf({ objects, policies }: OperatorContext): Promise<KeyChoices> {
   // Access keys must stay manageable while too few nodes respond for a consistent bucket listing.
   return { buckets: await objects.buckets.listInSteps(), policies: [...(await policies.list()).keys()] };
 }
 
-async function showKey(context: OperatorContext, res: Response, keys: KeyList["keys"], name: string): Promise<void> {
+async function showKey(
+  context: OperatorContext,
+  res: Response,
+  keys: KeyList["keys"],
+  name: string,
+  problem?: string,
+): Promise<void> {
   const { access, storedKeys } = context;
   const key = keys.findLast((each) => each.name === name); // a stored key that a configured one hides can still be deleted
   if (!key) throw new NoSuchAccessKey(name);
@@ -84,7 +95,7 @@ async function showKey(context: OperatorContext, res: Response, keys: KeyList["k
     policies: (await choicesOf(context)).policies,
     accounts: isParent ? keys.filter(({ account }) => account?.parent === name) : null,
   });
-  sendKeysPage(context, res, page, `Access key ${name}`);
+  sendKeysPage(context, res, html`${problemNotice(problem)}${page}`, `Access key ${name}`);
 }
 
 function keyJson({ createdMs, ...key }: ListedKey): KeyList["keys"][number] {
@@ -97,9 +108,9 @@ function withEnd<Key extends NewKey>({ endsMs, ...key }: Key) {
 
 /** The console's form has two steps before the key is created: `review` shows its access, and `edit` the form again. */
 async function add(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  const sent = await operation(context, req, res);
-  if (!wantsPage(req)) return create(context, res, sent);
-  const { step, ...entered } = sent;
+  const { given: sent, form } = await formOperation(context, req, res);
+  if (!wantsPage(req)) return sendJson(res, 201, addedKey(context, req, await create(context, sent)));
+  const { step, generated_secret: generated, ...entered } = sent;
   const fields = formOf(entered);
   const given = withChoices(entered);
   const send = (body: Html) =>
@@ -107,19 +118,21 @@ async function add(context: OperatorContext, req: Request, res: Response): Promi
   const edit = async (problem?: string) =>
     send(fields.has("parent") ? accountForm(fields, problem) : keyForm(await choicesOf(context), fields, problem));
   try {
-    if (step === undefined) await create(context, res, given);
-    else if (step === "review") send(reviewPage(fields, await keyAccess(context, await preview(context, given))));
-    else await edit();
+    if (step === undefined) {
+      const key = await createOnce(context, form, {
+        ...(generated !== undefined && { key_secret: generated }),
+        ...given,
+      });
+      sendKeysPage(context, res, addedKeyPage(addedKey(context, req, key)));
+    } else if (step === "review") {
+      const access = await keyAccess(context, await preview(context, given));
+      send(reviewPage(fields, access, context.storedKeys.newSecret()));
+    } else await edit();
   } catch (error) {
     const { status, problem } = correctable(error);
     res.status(status);
     await edit(problem);
   }
-}
-
-/** The fields to show again. The operator's own secret is never sent back. */
-export function formOf({ secret: _, ...given }: Record<string, unknown>): URLSearchParams {
-  return new URLSearchParams(Object.entries(given).map(([name, value]): [string, string] => [name, String(value)]));
 }
 
 /** Adds the checkboxes of `keyForm` to the fields that programs send. */
@@ -143,6 +156,7 @@ function withChoices(entered: Record<string, unknown>): Record<string, unknown> 
 async function preview(context: OperatorContext, given: Record<string, unknown>): Promise<AccessKey | null> {
   const key = await wantedKey(context, given);
   checkKey(key, !key.policies && !key.account);
+  await context.storedKeys.assertNameIsFree(key.name);
   if ("key_secret" in given) checkSecret(textIn(given, "key_secret"), key);
   if (!key.account) return { ...key, secret: "" };
   const parent = context.access.keyOf(key.account.parent);
@@ -172,8 +186,25 @@ async function wantedKey(
   return key;
 }
 
-async function create(context: OperatorContext, res: Response, given: Record<string, unknown>): Promise<void> {
-  const { req } = res;
+/** The form brings the secret along, so its repetition can show it again, through any node. */
+async function createOnce(
+  context: OperatorContext,
+  form: SentForm,
+  given: Record<string, unknown>,
+): Promise<AccessKey> {
+  let created: AccessKey | undefined;
+  await form.once(async () => {
+    created = await create(context, given);
+  });
+  if (created) return created;
+  const name = textIn(given, "name");
+  const stored = await context.storedKeys.currentNamed(name);
+  const key = stored && context.storedKeys.open(stored);
+  if (key && key.secret === given["key_secret"]) return key;
+  throw new OutdatedForm(`the access key ${name} was created, but has been deleted or changed since`);
+}
+
+async function create(context: OperatorContext, given: Record<string, unknown>): Promise<AccessKey> {
   const secret = given["key_secret"] === undefined ? undefined : textIn(given, "key_secret");
   const wanted = await wantedKey(context, given);
   const checkPolicies = () => {
@@ -181,15 +212,17 @@ async function create(context: OperatorContext, res: Response, given: Record<str
   };
   const key = await context.storedKeys.add(wanted, secret, checkPolicies);
   context.log.warn({}, `an operator added the access key ${key.name}`);
+  return key;
+}
+
+function addedKey(context: OperatorContext, req: Request, key: AccessKey): AddedKey {
   const named = new Set(grantsOf(key).flatMap(({ bucket }) => bucket ?? []));
   const missing = [...named].filter((bucket) => !context.objects.buckets.exists(bucket));
-  const added: AddedKey = {
+  return {
     ...withEnd(key),
     examples: examplesFor(context, key, addressOf(context, req)),
     missing_buckets: missing,
   };
-  if (wantsPage(req)) sendKeysPage(context, res, addedKeyPage(added));
-  else sendJson(res, 201, added);
 }
 
 /** An access key is for all buckets only if the request says so. */
@@ -230,13 +263,36 @@ function grantsIn(given: Record<string, unknown>): readonly string[] {
 }
 
 async function remove(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  const given = await operation(context, req, res);
+  const { given, form } = await formOperation(context, req, res);
   assertKnown("field", Object.keys(given), ["name", "secret"]);
   const name = textIn(given, "name");
-  const removed = await context.storedKeys.remove(name);
+  let removed = false;
+  try {
+    await form.once(async () => {
+      await assertKeyShown(context, form, name);
+      removed = await context.storedKeys.remove(name);
+    });
+  } catch (error) {
+    if (error instanceof OutdatedForm) return showOutdatedKey(context, res, name, error);
+    throw error;
+  }
   if (removed) context.log.warn({}, `an operator removed the access key ${name}`);
   if (wantsPage(req)) res.redirect(303, pathTo("keys"));
   else sendJson(res, 200, { name, removed });
+}
+
+/** Throws `OutdatedForm` if the page of an access key showed another state. It lets one pass that is gone. */
+export async function assertKeyShown({ storedKeys }: OperatorContext, form: SentForm, name: string): Promise<void> {
+  if (!form.isFromPage) return;
+  await storedKeys.catchUp().catch(ignoring("DONT_KNOW")); // a stolen key must be removable while nodes are down
+  const key = storedKeys.localKeys().find((each) => each.name === name);
+  if (key) form.assertShown(shownKey({ ...key, created: new Date(key.createdMs).toISOString() }), "the access key");
+}
+
+/** Answers an outdated form with the present page of its access key. */
+export async function showOutdatedKey(context: OperatorContext, res: Response, name: string, error: OutdatedForm) {
+  const { status, problem } = correctable(error);
+  await showKey(context, res.status(status), await listedKeys(context), name, problem);
 }
 
 /** The field `policies`, with commas or spaces between the names. */

@@ -1,4 +1,5 @@
 import type { Request, Response } from "express";
+import { ACTION_ID, SentForm, SHOWN } from "../../console/sent-form.ts";
 import { parseForm } from "../../core/text.ts";
 import { readBody } from "../../http/transfer/read-body.ts";
 import { wantsPage } from "../../http/transfer/responses.ts";
@@ -19,6 +20,18 @@ export async function operation(
   if (wantsPage(req) && context.access.beginsSession(given["secret"]))
     res.setHeader("set-cookie", context.sessions.begin(req));
   return given;
+}
+
+/** Like `operation`, for a route to which the console sends a form with `guardFields`. */
+export async function formOperation(context: OperatorContext, req: Request, res: Response) {
+  const sent = await operation(context, req, res);
+  const { [ACTION_ID]: _id, [SHOWN]: _shown, ...given } = sent;
+  return { given, form: new SentForm(context, req, formOf(sent)) };
+}
+
+/** The fields to show again. The operator's own secret is never sent back. */
+export function formOf({ secret: _, ...given }: Record<string, unknown>): URLSearchParams {
+  return new URLSearchParams(Object.entries(given).map(([name, value]): [string, string] => [name, String(value)]));
 }
 
 export async function fields(context: OperatorContext, req: Request): Promise<Record<string, unknown>> {

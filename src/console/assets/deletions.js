@@ -2,13 +2,18 @@ import { forEachOf } from "../../core/async/concurrently.ts";
 import { messageOf } from "../../core/errors.ts";
 import { button, folder, message, refresh, say } from "./list.js";
 import { formatObjects, namesOf } from "./object-counts.js";
-import { filesBelow, pathOf, REQUESTS_CONCURRENCY, RESTORE_MAX_MS, sendPatiently, statusOf } from "./requests.js";
+import {
+  deletedBelow,
+  filesBelow,
+  pathOf,
+  REQUESTS_CONCURRENCY,
+  RESTORE_MAX_MS,
+  send,
+  sendPatiently,
+  statusOf,
+} from "./requests.js";
 
 /** @import { Entry } from "./list.js" */
-
-/** The objects that were deleted since Undo appeared. @type {Entry[]} */
-let deleted = [];
-const undo = button("Undo", () => restore(deleted));
 
 /** Changes follow each other, because they share the message. */
 let last = Promise.resolve();
@@ -26,64 +31,78 @@ function inTurn(work) {
   last = last.then(work).finally(() => activeCount--);
 }
 
-/** Deletes objects, and all objects below folders. @param {Entry[]} entries */
+/** Deletes objects, and all objects below folders. Undo restores exactly these. @param {Entry[]} entries */
 export function remove(entries) {
   inTurn(async () => {
-    if (!undo.isConnected) deleted = [];
     const task = new Task("Deleting");
-    const problem = await removeAll(entries, task).then(
+    const files = filesOf(entries, (each) => filesBelow(each, task.onWait));
+    const problem = await forEachOf(files, REQUESTS_CONCURRENCY, (file) => task.remove(file)).then(
       () => "",
+      (error) => `${task.problemOf(error)} `,
+    );
+    await refresh(); // before the message, which people see as the end
+    const { done, changed } = task;
+    const spared =
+      changed.length > 0 ? `Not deleted, because changed since the page was loaded: ${shown(changed)}. ` : "";
+    if (done.length > 0)
+      say(
+        `${problem}${spared}Deleted ${shown(done)}. `,
+        button("Undo", () => restore(done)),
+      );
+    else say(problem + spared || "The objects were deleted already.");
+  });
+}
+
+/** Restores objects, and all deleted objects below folders. @param {Entry[]} entries */
+export function restore(entries) {
+  inTurn(async () => {
+    const task = new Task("Restoring");
+    const files = filesOf(entries, (each) => deletedBelow(each, task.onWait));
+    const problem = await forEachOf(files, REQUESTS_CONCURRENCY, (file) => task.restore(file)).then(
+      () => task.skipped,
       (error) => task.problemOf(error),
     );
-    deleted = deleted.concat(task.done);
-    await refresh(); // before the message, which people see as the end
-    if (deleted.length > 0) say(`${problem} Deleted ${shown(deleted)}. `, undo);
-    else say(problem || "The objects were deleted already.");
+    await refresh();
+    const result = task.done.length > 0 ? `Restored ${shown(task.done)}.` : "";
+    if (problem === "") return say(result || "There are no deleted objects to restore.");
+    const done = new Set(task.done);
+    const rest = entries.filter((entry) => !done.has(entry));
+    const what = rest.some(({ isFolder }) => isFolder) ? `the rest of ${shown(rest)}` : shown(rest);
+    say(
+      `${result} Not restored: ${what}. ${problem} `,
+      button("Try again", () => restore(rest)),
+    );
   });
 }
 
 /**
+ * Yields the objects among the entries, and then those that `list` finds below each folder.
+ *
  * @param {Entry[]} entries
- * @param {Task} task
+ * @param {(folder: Entry) => AsyncIterable<{ name: string }>} list
+ * @returns {AsyncGenerator<Entry>}
  */
-async function removeAll(entries, task) {
-  const removeFile = (/** @type {Entry} */ file) => task.change(file, "DELETE");
-  const files = entries.filter(({ isFolder }) => !isFolder);
-  await forEachOf(files, REQUESTS_CONCURRENCY, removeFile);
+async function* filesOf(entries, list) {
+  yield* entries.filter(({ isFolder }) => !isFolder);
   for (const each of entries.filter(({ isFolder }) => isFolder)) {
-    await forEachOf(filesBelow(each), REQUESTS_CONCURRENCY, ({ name }) => removeFile({ bucket: each.bucket, name }));
+    for await (const { name } of list(each)) yield { bucket: each.bucket, name };
   }
-}
-
-/** @param {Entry[]} files */
-export function restore(files) {
-  inTurn(async () => {
-    const task = new Task("Restoring");
-    const problem = await forEachOf(files, REQUESTS_CONCURRENCY, (file) => task.change(file, "POST")).then(
-      () => task.skipped,
-      (error) => task.problemOf(error),
-    );
-    const done = new Set(task.done);
-    const rest = files.filter((file) => !done.has(file));
-    await refresh();
-    const result = done.size > 0 ? `Restored ${shown(task.done)}.` : "";
-    if (rest.length === 0) say(result);
-    else
-      say(
-        `${result} Not restored: ${shown(rest)}. ${problem} `,
-        button("Try again", () => restore(rest)),
-      );
-  });
 }
 
 /** Changes many objects, and shows how far it is. */
 class Task {
   /** @type {Entry[]} */
   done = [];
-  /** Why the last object was left out. */
+  /** The objects that were not deleted, because they are no longer those that their rows show. @type {Entry[]} */
+  changed = [];
+  /** Why the last object was not restored. */
   skipped = "";
   stopping = new AbortController();
   progress = Object.assign(document.createElement("span"), { ariaLive: "off" });
+  onWait = (/** @type {string} */ reason) => {
+    this.stopping.signal.throwIfAborted();
+    this.progress.textContent = reason;
+  };
 
   /** @param {string} title */
   constructor(title) {
@@ -94,33 +113,47 @@ class Task {
     say(`${title}… `, this.progress, " ", stop);
   }
 
+  /** @param {Entry} file */
+  async remove(file) {
+    const headers = file.etag === undefined ? {} : { "if-match": `"${file.etag}"` };
+    const refusal = await this.send(pathOf(file), { method: "DELETE", headers });
+    if (!refusal) return this.noteDone(file);
+    if (statusOf(refusal.error) === 412 && !(await isAbsent(file))) this.changed.push(file);
+    else if (refusal.mayBeDone) this.noteDone(file);
+  }
+
+  /** @param {Entry} file */
+  async restore(file) {
+    const refusal = await this.send(`${pathOf(file)}?undelete`, { method: "POST", silenceMs: RESTORE_MAX_MS });
+    if (!refusal || (refusal.mayBeDone && statusOf(refusal.error) === 412)) this.noteDone(file);
+    else this.skipped = `${shown([file])}: ${messageOf(refusal.error)}.`;
+  }
+
   /**
-   * @param {Entry} file
-   * @param {"DELETE" | "POST"} method
+   * Resolves with null if the change was made, or with its refusal. An earlier attempt may have made it all the same,
+   * on a node that has restarted since, or that could not confirm it.
+   *
+   * @param {string} url
+   * @param {import("./requests.js").Sending} sending
    */
-  async change(file, method) {
+  async send(url, sending) {
     // Stop lets running requests end, because Undo needs their results.
-    const { signal } = this.stopping;
-    signal.throwIfAborted();
-    let isRepeated = false;
-    const onWait = (/** @type {string} */ reason) => {
-      signal.throwIfAborted();
-      isRepeated = true;
-      this.progress.textContent = reason;
-    };
+    this.stopping.signal.throwIfAborted();
+    let mayBeDone = false;
     try {
-      if (method === "DELETE") await sendPatiently(pathOf(file), { method }, onWait);
-      else await sendPatiently(`${pathOf(file)}?undelete`, { method, silenceMs: RESTORE_MAX_MS }, onWait);
+      await sendPatiently(url, sending, (reason) => {
+        mayBeDone = true;
+        this.onWait(reason);
+      });
+      return null;
     } catch (error) {
-      const status = statusOf(error);
-      if (status !== 404 && status !== 412) throw error;
-      // An attempt whose response was lost has made the change.
-      const isDone = isRepeated && status === (method === "DELETE" ? 404 : 412);
-      if (!isDone) {
-        this.skipped = `${shown([file])}: ${messageOf(error)}.`;
-        return;
-      }
+      if (statusOf(error) !== 404 && statusOf(error) !== 412) throw error;
+      return { error, mayBeDone };
     }
+  }
+
+  /** @param {Entry} file */
+  noteDone(file) {
     this.done.push(file);
     this.progress.textContent = formatObjects(this.done.length);
   }
@@ -129,6 +162,14 @@ class Task {
   problemOf(error) {
     return this.stopping.signal.aborted ? "Stopped." : `Stopped: ${messageOf(error)}.`;
   }
+}
+
+/** @param {Entry} file */
+function isAbsent(file) {
+  return send(pathOf(file), { method: "HEAD" }).then(
+    () => false,
+    (error) => statusOf(error) === 404,
+  );
 }
 
 /** @param {Entry[]} files */

@@ -1,5 +1,5 @@
 import { messageOf } from "../../core/errors.ts";
-import { pathOf, problemOf, send, statusOf } from "./requests.js";
+import { FROM_SCRIPT, pathOf, problemOf, send, sendPatiently, statusOf } from "./requests.js";
 import { localTime } from "./times.js";
 
 /** Text files are shown up to this size. */
@@ -55,7 +55,7 @@ export function preview(link) {
  * @param {HTMLElement} element
  */
 async function showText(url, element) {
-  const answer = await fetch(url, { headers: { range: `bytes=0-${PREVIEW_BYTES - 1}` } });
+  const answer = await fetch(url, { headers: { ...FROM_SCRIPT, range: `bytes=0-${PREVIEW_BYTES - 1}` } });
   const isEmpty = answer.status === 416;
   element.tabIndex = 0; // so that the keyboard can scroll it
   if (isEmpty) element.textContent = "";
@@ -136,9 +136,12 @@ export function newFolder({ bucket, name: parent }) {
     const parts = field.value.trim().replace(/\/$/, "").split("/");
     if (parts.some((part) => /^\.{0,2}$/.test(part))) throw new Error('a name can\'t be empty, "." or ".."');
     const name = `${parent}${parts.join("/")}/`;
-    await send(pathOf({ bucket, name }), { method: "PUT", headers: { "if-none-match": "*" } }).catch((error) => {
-      if (statusOf(error) !== 412) throw error;
-    });
+    const request = { method: "PUT", headers: { "if-none-match": "*" } };
+    await sendPatiently(pathOf({ bucket, name }), request, (reason) => problem.replaceChildren(reason)).catch(
+      (error) => {
+        if (statusOf(error) !== 412) throw error;
+      },
+    );
     location.assign(`?${new URLSearchParams({ prefix: name })}`);
   };
   form.onsubmit = (event) => {

@@ -1,7 +1,8 @@
 /** @import { Chosen } from "./store-file.js" */
 
 /**
- * Adds the files in a dropped folder, with its name and theirs.
+ * Adds the files in a dropped folder, with its name and theirs. An empty folder becomes an empty object, as with
+ * "New folder".
  *
  * @param {FileSystemEntry} entry
  * @param {Chosen[]} chosen
@@ -14,13 +15,15 @@ async function addFilesIn(entry, chosen) {
     return;
   }
   const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
+  const countBefore = chosen.length;
   while (true) {
     /** @type {FileSystemEntry[]} */
     const some = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
-    if (some.length === 0) return;
+    if (some.length === 0) break;
     await Promise.all(some.filter(({ isFile }) => isFile).map((each) => addFilesIn(each, chosen)));
     for (const each of some) if (!each.isFile) await addFilesIn(each, chosen);
   }
+  if (chosen.length === countBefore) chosen.push({ file: new File([], ""), name: `${entry.fullPath.slice(1)}/` });
 }
 
 /** @param {DataTransfer} dropped */

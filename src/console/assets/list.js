@@ -1,9 +1,10 @@
 import { formatNumber } from "../../core/format.ts";
 import { closeMenu, openMenu } from "./menu.js";
+import { FROM_SCRIPT } from "./requests.js";
 import { showLocalTimes } from "./times.js";
 import { change } from "./update.js";
 
-/** @typedef {{ bucket: string, name: string, isFolder?: boolean }} Entry */
+/** @typedef {{ bucket: string, name: string, isFolder?: boolean, etag?: string | undefined }} Entry */
 
 const list = document.getElementById("files");
 export const message = document.getElementById("message");
@@ -27,10 +28,15 @@ export function mention(text) {
 }
 
 /**
+ * The second click of a double click is ignored, because it may hit the button that has replaced the first one.
+ *
  * @param {string} textContent
- * @param {() => void} onclick
+ * @param {() => void} act
  */
-export function button(textContent, onclick) {
+export function button(textContent, act) {
+  const onclick = (/** @type {MouseEvent} */ { detail }) => {
+    if (detail < 2) act();
+  };
   return Object.assign(document.createElement("button"), { textContent, onclick, className: "small" });
 }
 
@@ -41,7 +47,8 @@ export function button(textContent, onclick) {
 export function entryAt(element) {
   const row = element.closest("tr");
   const name = decodeURIComponent(row?.dataset["name"] ?? "");
-  return { bucket: row?.closest("table")?.dataset["bucket"] ?? "", name, isFolder: row?.className === "folder" };
+  const bucket = row?.closest("table")?.dataset["bucket"] ?? "";
+  return { bucket, name, isFolder: row?.className === "folder", etag: row?.dataset["etag"] };
 }
 
 function boxes() {
@@ -56,11 +63,12 @@ export function selected() {
 
 /** Fetches the list again, and changes what differs. */
 export async function refresh() {
-  const options = { headers: { accept: "text/html" }, signal: AbortSignal.timeout(60_000) };
+  const options = { headers: { accept: "text/html", ...FROM_SCRIPT }, signal: AbortSignal.timeout(60_000) };
   const text = await fetch(location.href, options)
     .then((answer) => answer.text())
     .catch(() => "");
-  const newer = new DOMParser().parseFromString(text, "text/html").getElementById("files");
+  const loaded = new DOMParser().parseFromString(text, "text/html");
+  const newer = loaded.getElementById("files");
   if (!list || !newer) return;
   // A row may show another object afterwards.
   const names = new Set(selected().map(({ name }) => name));
@@ -68,6 +76,7 @@ export async function refresh() {
   const menu = openMenu();
   const subject = menu && JSON.stringify(entryAt(menu));
   change(list, newer);
+  if (!loaded.getElementById("no-bucket")) document.getElementById("no-bucket")?.remove();
   if (menu && JSON.stringify(entryAt(menu)) !== subject) closeMenu();
   for (const box of boxes()) box.checked = names.has(entryAt(box).name);
   showSelection();

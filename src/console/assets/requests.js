@@ -16,6 +16,9 @@ const BROKEN_RETRY_MS = [250, 500, 1_000];
 const BUSY_RETRY_MS = [1_000, 2_000, 4_000, 8_000, 15_000];
 const BUSY_STATUSES = [408, 429, 502, 503, 504];
 
+/** With this header, a 401 does not open the browser's own login dialog, behind which the request would wait. */
+export const FROM_SCRIPT = { "x-requested-with": "XMLHttpRequest" };
+
 const OFFLINE_MAX_MS = 600_000;
 const OFFLINE_RETRY_MS = 1_000;
 const PROBE_TIMEOUT_MS = 5_000;
@@ -90,20 +93,45 @@ export function send(url, { method = "GET", headers, body, signal, silenceMs = S
     };
     signal?.addEventListener("abort", abort);
     request.open(method, url);
-    for (const [name, value] of Object.entries({ accept: "application/json", ...headers }))
+    for (const [name, value] of Object.entries({ accept: "application/json", ...FROM_SCRIPT, ...headers }))
       request.setRequestHeader(name, value);
     request.send(body);
   });
 }
 
 /**
- * Like `send`, but repeats the request while that may help. `onWait` gets the reason for a pause.
+ * The headers of a request that changes an object. Nodes answer all requests with the same id as they did the first, so
+ * it does not matter whether the page or the browser repeats one. If the page has shown a bucket that exists, no
+ * request creates it again.
+ */
+function actionHeaders() {
+  const id = crypto.getRandomValues(new Uint32Array(4)).join("-"); // `randomUUID` needs TLS
+  const isBucketMissing = document.getElementById("no-bucket") !== null;
+  return { "cask-action": id, ...(!isBucketMissing && { "cask-bucket": "exists" }) };
+}
+
+/** Browsers report a file that has changed since it was chosen as a lost connection. @param {Sending} sending */
+async function checkReadable({ body }) {
+  if (!(body instanceof Blob)) return;
+  await body
+    .slice(0, 1)
+    .arrayBuffer()
+    .catch(() => {
+      throw new Error("the file has been changed, moved or deleted since it was chosen: choose it again");
+    });
+}
+
+/**
+ * Like `send`, but repeats the request while that may help, and a change is made only once. `onWait` gets the reason
+ * for a pause.
  *
  * @param {string} url
- * @param {Sending} sending
+ * @param {Sending} request
  * @param {(reason: string) => void} onWait
  */
-export async function sendPatiently(url, sending, onWait) {
+export async function sendPatiently(url, request, onWait) {
+  const isChange = (request.method ?? "GET") !== "GET";
+  const sending = isChange ? { ...request, headers: { ...request.headers, ...actionHeaders() } } : request;
   const broken = [...BROKEN_RETRY_MS];
   const busy = [...BUSY_RETRY_MS];
   while (true) {
@@ -113,6 +141,7 @@ export async function sendPatiently(url, sending, onWait) {
       sending.signal?.throwIfAborted();
       const status = statusOf(error);
       if (status !== 0 && !BUSY_STATUSES.includes(status)) throw error;
+      if (status === 0) await checkReadable(sending);
       const pauseMs = status === 0 ? broken.shift() : busy.shift();
       if (pauseMs === undefined) throw error;
       onWait(error instanceof Refusal ? `Trying again: ${error.message}.` : "Trying again.");
@@ -158,16 +187,48 @@ export class PageRequests extends NodeRequests {
 
   /** @override @type {NodeRequests["send"]} */
   async send(path, request) {
-    const silenceMs = path.includes("?restore=") ? RESTORE_MAX_MS : SILENCE_MAX_MS;
-    const sending = { ...request, body: /** @type {Blob} */ (request?.body?.()), silenceMs };
-    return (this.onWait ? sendPatiently(path, sending, this.onWait) : send(path, sending)).then(
+    return this.textOf(path, request).then(
       (text) => new Response(text),
       (error) => (statusOf(error) === 404 ? null : Promise.reject(error)),
     );
   }
+
+  /** A 404 keeps its message, which says what is missing. @override @type {NodeRequests["json"]} */
+  async json(path, request) {
+    return JSON.parse(await this.textOf(path, request));
+  }
+
+  /**
+   * @param {string} path
+   * @param {import("../../client/node-requests.ts").NodeRequest | undefined} request
+   */
+  textOf(path, request) {
+    const silenceMs = path.includes("?restore=") ? RESTORE_MAX_MS : SILENCE_MAX_MS;
+    const sending = { ...request, body: /** @type {Blob} */ (request?.body?.()), silenceMs };
+    return this.onWait ? sendPatiently(path, sending, this.onWait) : send(path, sending);
+  }
 }
 
-/** @param {{ bucket: string, name: string }} folder */
-export function filesBelow({ bucket, name }) {
-  return new Bucket(new PageRequests(), bucket).list({ prefix: name });
+/**
+ * @param {{ bucket: string, name: string }} folder
+ * @param {(reason: string) => void} [onWait] see `PageRequests`
+ */
+export function filesBelow({ bucket, name }, onWait) {
+  return new Bucket(new PageRequests(onWait), bucket).list({ prefix: name });
+}
+
+/**
+ * Yields the deleted objects below a folder that can be restored.
+ *
+ * @param {{ bucket: string, name: string }} folder
+ * @param {(reason: string) => void} onWait
+ * @returns {AsyncGenerator<{ name: string }>}
+ */
+export async function* deletedBelow({ bucket, name }, onWait) {
+  for (let after = ""; after !== null;) {
+    const query = new URLSearchParams({ deleted: "", prefix: name, after });
+    const page = JSON.parse(await sendPatiently(`/files/${bucket}/?${query}`, {}, onWait));
+    yield* page.files;
+    after = page.next;
+  }
 }

@@ -28,24 +28,29 @@ let isPlanning = false;
 const begun = new Map();
 
 /**
+ * What an Undo covers: the objects that a rollback has changed, unless they have changed again since its end.
+ *
+ * @typedef {{ names: Set<string>, until: Date | undefined }} UndoScope
+ */
+
+/**
  * Plans a rollback and asks for confirmation. Only the listed changes are undone, and no later ones.
  *
  * @param {string} time
+ * @param {UndoScope} [scope]
  */
-async function ask(time) {
+async function ask(time, scope) {
   message?.focus();
   say("Counting…");
   const { now } = await files.times(prefix);
   // A repetition spares what has changed since the first attempt.
-  const until = begun.get(time);
-  const { steps, unknown, spared, summary, madePublic } = await plan(time, until);
+  const until = scope ? scope.until : begun.get(time);
+  const { steps, unknown, spared, madePublic } = await plan(time, until, scope?.names);
   const listed = (await files.times(prefix)).now.toISOString();
   const old =
     (madePublic.length > 0 ? ` Made public since then, which stays so: ${namesOf(madePublic)}.` : "") +
     (unknown.length > 0 ? ` Too old to roll back: ${namesOf(unknown)}.` : "") +
-    (spared.length > 0
-      ? ` Changed since the first attempt: ${namesOf(spared)}. To include them, reload the page.`
-      : "");
+    sparedNote(spared, scope);
   const when = localTime(time);
   if (steps.length === 0) return say(`There is nothing to roll back since ${when}.${old}`);
   const run = async () => {
@@ -58,9 +63,10 @@ async function ask(time) {
     begin?.focus();
   });
   const confirm = button("Roll back", run);
-  const guard = steps.some(({ change }) => change === "added") && (await wasEmpty(time)) ? guardFor(confirm) : "";
+  const guard =
+    !scope && steps.some(({ change }) => change === "added") && (await wasEmpty(time)) ? guardFor(confirm) : "";
   say(
-    `Roll ${bucket}/${prefix} back to ${when}? That will ${summary}.${old}`,
+    `Roll ${bucket}/${prefix} back to ${when}? That will ${summaryOf(steps)}.${publicNote(steps)}${old}`,
     listOf(steps),
     guard,
     cancel,
@@ -70,12 +76,36 @@ async function ask(time) {
 }
 
 /**
+ * @param {Change[]} spared
+ * @param {UndoScope | undefined} scope
+ */
+function sparedNote(spared, scope) {
+  if (spared.length === 0) return "";
+  if (scope) return ` Changed since the rollback, and left alone: ${namesOf(spared)}.`;
+  return ` Changed since the first attempt: ${namesOf(spared)}. To include them, reload the page.`;
+}
+
+/** @param {Change[]} steps */
+function summaryOf(steps) {
+  const count = (/** @type {Change["change"]} */ kind) =>
+    formatObjects(steps.filter(({ change }) => change === kind).length);
+  return `bring back ${count("deleted")}, replace ${count("replaced")} and delete ${count("added")}`;
+}
+
+/** A version brings its ACL along. @param {Change[]} steps */
+function publicNote(steps) {
+  const published = steps.filter(({ change, acl }) => change !== "added" && acl === "public-read");
+  return published.length > 0 ? ` Public afterwards, by the ACL of that time: ${namesOf(published)}.` : "";
+}
+
+/**
  * Finds the changes to undo. In a large folder, that takes many requests, so it shows its progress and can be stopped.
  *
  * @param {string} time
  * @param {Date | undefined} until
+ * @param {Set<string> | undefined} only the object keys to consider, by default all
  */
-async function plan(time, until) {
+async function plan(time, until, only) {
   const stopping = new AbortController();
   const stop = button("Stop", () => stopping.abort(new Error("the search was stopped")));
   const progress = Object.assign(document.createElement("span"), { ariaLive: "off" });
@@ -87,7 +117,13 @@ async function plan(time, until) {
   const names = /** @type {Set<string>} */ (new Set());
   const onMadePublic = (/** @type {string} */ name) => void names.add(name);
   const planned = await files.planRollback(new Date(time), { prefix, until, onSearched, onMadePublic });
-  return { ...planned, madePublic: [...names].map((name) => ({ name })) };
+  const isWanted = (/** @type {{ name: string }} */ { name }) => only?.has(name) ?? true;
+  return {
+    steps: planned.steps.filter(isWanted),
+    unknown: planned.unknown.filter(isWanted),
+    spared: planned.spared.filter(isWanted),
+    madePublic: [...names].map((name) => ({ name })).filter(isWanted),
+  };
 }
 
 /** Whether the folder had no objects at that time, apart from empty folders. @param {string} time */
@@ -128,7 +164,7 @@ async function rollBack(changes, now, old) {
   const stopping = new AbortController();
   const progress = Object.assign(document.createElement("span"), { ariaLive: "off" });
   const gone = /** @type {Change[]} */ ([]);
-  let count = 0;
+  const undone = /** @type {Set<string>} */ (new Set());
   const onWait = (/** @type {string} */ reason) => {
     stopping.signal.throwIfAborted();
     progress.textContent = reason;
@@ -144,28 +180,36 @@ async function rollBack(changes, now, old) {
   const patient = new Bucket(new PageRequests(onWait), bucket);
   const problem = await forEachOf(changes, REQUESTS_CONCURRENCY, async (change) => {
     stopping.signal.throwIfAborted();
-    if ((await patient.undo(change)) === "undone") count++;
+    if ((await patient.undo(change)) === "undone") undone.add(change.name);
     else gone.push(change);
-    progress.textContent = `${formatNumber(count)} of ${formatObjects(changes.length)}`;
+    progress.textContent = `${formatNumber(undone.size)} of ${formatObjects(changes.length)}`;
   }).then(
     () => "",
     (error) => (stopping.signal.aborted ? "Stopped. " : `Stopped: ${messageOf(error)}. `),
+  );
+  // Without the time of its end, an Undo still covers only these objects, and lists them first.
+  const until = await files.times(prefix).then(
+    (times) => times.now,
+    () => undefined,
   );
   await refresh(); // the marks have changed
   isRunning = false;
   const lost = gone.length > 0 ? ` Changed meanwhile, or not kept any more: ${namesOf(gone)}.` : "";
   say(
-    `${problem}Rolled back ${formatObjects(count)}.${lost}${old} `,
-    count > 0 ? button("Undo", () => askSafely(now)) : "",
+    `${problem}Rolled back ${formatObjects(undone.size)}.${lost}${old} `,
+    undone.size > 0 ? button("Undo", () => askSafely(now, { names: undone, until })) : "",
   );
-  return count === changes.length;
+  return undone.size === changes.length;
 }
 
-/** @param {string} time */
-function askSafely(time) {
+/**
+ * @param {string} time
+ * @param {UndoScope} [scope]
+ */
+function askSafely(time, scope) {
   if (isRunning || isPlanning) return;
   isPlanning = true;
-  ask(time)
+  ask(time, scope)
     .catch((error) => say(`Nothing was changed: ${messageOf(error)}.`))
     .finally(() => {
       isPlanning = false;

@@ -1,8 +1,9 @@
 import { checkPartCount, PART_BYTES, PARTS_MAX_COUNT, PartsUpload } from "../../client/upload-in-parts.ts";
 import { forEachOf } from "../../core/async/concurrently.ts";
 import { hasCode } from "../../core/errors.ts";
+import { typeHeaderOf } from "./file-type.js";
 import { bucket, folder } from "./list.js";
-import { PageRequests, pathOf, REQUESTS_CONCURRENCY, sendPatiently, statusOf } from "./requests.js";
+import { FROM_SCRIPT, PageRequests, pathOf, REQUESTS_CONCURRENCY, sendPatiently, statusOf } from "./requests.js";
 
 /** Above this size, a file reports its progress, and the page asks first whether its name is in use. */
 export const SMALL_MAX_BYTES = 262_144;
@@ -17,7 +18,7 @@ const maxBytes = Number(document.getElementById("upload")?.dataset["max"]);
  * @property {File} file
  * @property {string} name below the folder of the page
  * @property {boolean} [isReplacing]
- * @property {boolean} [isRepeated] an earlier request may have stored it
+ * @property {boolean} [isRepeated] an earlier request may have stored it, through a node that no longer knows that
  * @property {PartsUpload | undefined} [parts] what the cluster has of an upload in parts
  */
 
@@ -73,9 +74,12 @@ export class Transfer {
     const isWhole = file.size <= Math.min(maxBytes, WHOLE_MAX_BYTES);
     if (!isReplacing && !isRepeated && !parts && file.size > SMALL_MAX_BYTES && (await this.exists())) return false;
     try {
-      await (isWhole ? this.put(this.path, file, this.condition) : this.putParts());
+      await (isWhole
+        ? this.put(this.path, file, { ...(await typeHeaderOf(file)), ...this.condition })
+        : this.putParts());
       return true;
     } catch (error) {
+      if (statusOf(error) === 412 && this.chosen.name.endsWith("/")) return true; // an empty folder replaces nothing
       if (statusOf(error) === 412) return isWhole && this.chosen.isRepeated === true && this.isStored();
       if (hasCode(error, "NOT_FOUND") || this.signal.reason === "canceled") await abandon(this.chosen);
       throw error;
@@ -91,7 +95,7 @@ export class Transfer {
   /** Compares the bytes, because browsers compute hashes only with TLS. */
   async isStored() {
     const { file } = this.chosen;
-    const answer = await fetch(this.path, { signal: this.signal, cache: "no-store" });
+    const answer = await fetch(this.path, { headers: FROM_SCRIPT, signal: this.signal, cache: "no-store" });
     if (!answer.ok || Number(answer.headers.get("content-length")) !== file.size) {
       await answer.body?.cancel();
       return false;
@@ -109,7 +113,7 @@ export class Transfer {
     this.chosen.parts ??= new PartsUpload(this.path);
     const parts = this.chosen.parts;
     const requests = new PageRequests(this.onWait);
-    await parts.begin(requests, file.type === "" ? {} : { "content-type": file.type }, this.signal);
+    await parts.begin(requests, await typeHeaderOf(file), this.signal);
     await forEachOf([...Array(count).keys()], REQUESTS_CONCURRENCY, async (i) => {
       const part = file.slice(i * partBytes, (i + 1) * partBytes);
       if (!(await parts.store(i, (url) => this.put(url, part, {})))) this.sentBytes += part.size;

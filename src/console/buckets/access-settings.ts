@@ -6,7 +6,7 @@ import { CORS_METHODS, corsInEffect } from "../../http/transfer/cors-rules.ts";
 import { isMarked } from "../../iam/policy/minio.ts";
 import { shownPolicy } from "../../serving/rules/bucket-access.ts";
 import { accessTable, publicBadges } from "../access-table.ts";
-import { choice, indented, policyEditor, select } from "../controls.ts";
+import { choice, indented, policyEditor, select, unsavedPolicy } from "../controls.ts";
 import { ruleFields } from "./settings-fields.ts";
 import {
   ASK_FIRST,
@@ -49,10 +49,7 @@ export const ACCESS_SECTIONS: readonly SettingsSection[] = [
     },
     explanation: explainPolicy,
     details: policyDetails,
-    editor: ({ refused }, fields, save) =>
-      save(
-        policyEditor("Policy JSON", fields.get("policy"), refused?.topic === "policy" ? refused.problem : undefined),
-      ),
+    editor: (page, fields, save) => save(policyForm(page, fields)),
   },
   {
     topic: "block",
@@ -115,7 +112,7 @@ function accessForm(page: SettingsPage, fields: URLSearchParams): Html {
   const prefixes = html`<textarea name="prefixes" rows="2" placeholder="public/" ${faultIn(page, "access", "prefixes")}>${fields.get("prefixes")}</textarea>`;
   return html`${ASK_FIRST}<fieldset><legend>Set the bucket to</legend>
 ${presets.map(([value, label]) => choice("radio", fields, { name: "public", value }, label))}
-<label class="prefixes">Prefixes, one per line ${prefixes}</label>
+<label class="prefixes">Prefixes, one per line, each with a slash at its end ${prefixes}</label>
 </fieldset><small>Saving replaces the bucket ACL and the policy's Allow statements. Deny statements and object ACLs stay.</small>`;
 }
 
@@ -126,6 +123,12 @@ function explainPolicy({ settings: { policy }, openedBy }: SettingsPage): string
     ? "It comes from MinIO, so its Deny statements limit only public access. " +
         "If you add or change one, all apply to access keys too."
     : "A Deny applies to access keys too. Administrators can always change the policy.";
+}
+
+function policyForm({ refused }: SettingsPage, fields: URLSearchParams): Html {
+  const own = refused?.topic === "policy" ? refused : undefined;
+  if (!own?.isOutdated) return policyEditor("Policy JSON", fields.get("policy"), own?.problem);
+  return html`${policyEditor("Policy JSON", fields.get("policy"))}${unsavedPolicy(own.fields.get("policy"))}`;
 }
 
 function policyDetails(page: SettingsPage): Html | false {

@@ -4,6 +4,7 @@ import { formatBytes, formatCount, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import { publicBadges } from "../access-table.ts";
+import { lifetimeIn } from "./lifetime.ts";
 
 export interface BucketSummary {
   readonly settings: BucketSettings;
@@ -17,13 +18,16 @@ export interface BucketSummary {
 
 export function bucketBadges({ settings, isIntact, anonymous, isEncrypted, may }: BucketSummary): Html[] {
   if (!isIntact) return [...publicBadges(anonymous), html`<span class="tag bad">damaged settings</span> `];
-  const { ttlSeconds, quotaBytes, maxBytes, cors, versioning, objectLock, lifecycle } = settings;
+  const { quotaBytes, maxBytes, cors, versioning, objectLock, lifecycle } = settings;
+  const { seconds, hasEarlier } = lifetimeIn(settings);
   const seesLimits = may("s3:GetLifecycleConfiguration");
   const texts = [
     versioning && may("s3:GetBucketVersioning") && (versioning === "Enabled" ? "versioned" : "versioning suspended"),
     objectLock && may("s3:GetBucketObjectLockConfiguration") && "object lock",
     isEncrypted && may("s3:GetEncryptionConfiguration") && "encrypted",
-    ttlSeconds !== null && seesLimits && `objects expire after ${formatSeconds(ttlSeconds)}`,
+    seconds !== null &&
+      seesLimits &&
+      `objects expire after ${formatSeconds(seconds)}${hasEarlier ? " or earlier" : ""}`,
     quotaBytes !== null && seesLimits && `quota of ${formatBytes(quotaBytes)}`,
     maxBytes !== null && seesLimits && `keeps ${formatBytes(maxBytes)}`,
     lifecycle && seesLimits && formatCount(lifecycle.rules.length, "lifecycle rule"),

@@ -4,6 +4,7 @@ import { type Html, html } from "../../http/html.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { INVALID, problemNotice, type Rejection } from "../controls.ts";
+import { guardFields } from "../sent-form.ts";
 import { type BucketSummary, bucketBadges } from "./badges.ts";
 import { heading, query } from "./objects-page.ts";
 
@@ -65,7 +66,7 @@ export function bucketForm(refused?: Rejection): Html {
   const field = html`<input name="bucket" value="${entered}" ${refused && INVALID} required pattern="${pattern}" placeholder="documents">`;
   return html`${problemNotice(refused?.problem)}<form class="line" method="post" action="${pathTo("buckets")}">
 <label>New bucket: 3 to 63 lower-case letters, digits, dots and dashes ${field}</label>
-<button class="primary">Create bucket</button>
+<button class="primary">Create bucket</button>${guardFields(null)}
 </form>`;
 }
 

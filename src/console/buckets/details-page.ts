@@ -9,20 +9,12 @@ import { pathOfFile, pathTo } from "../../protocol/routes.ts";
 import type { FoundReplicas } from "../../serving/blobs.ts";
 import { objectBadge } from "../access-table.ts";
 import { input, problemNotice, type Rejection, select, tagFields, tagInputs } from "../controls.ts";
+import { guardFields } from "../sent-form.ts";
 import { time } from "../time.ts";
-import {
-  detailsPath,
-  historySection,
-  lockText,
-  type ObjectHistory,
-  VERSION_ACTIONS,
-  versionForm,
-} from "./history-page.ts";
+import { detailsPath, historySection, lockText, type ObjectHistory, versionForm } from "./history-page.ts";
 import { RETENTION_LABELS } from "./history-settings.ts";
+import { type ObjectAction, shownObject } from "./object-actions.ts";
 import { crumbs, replicaTable } from "./objects-page.ts";
-
-export const OBJECT_ACTIONS = ["public", "private", "copy", "move", "restore", "tags", ...VERSION_ACTIONS] as const;
-export type ObjectAction = (typeof OBJECT_ACTIONS)[number];
 
 const DONE: Readonly<Record<ObjectAction, string>> = {
   public: "Set the ACL to public-read.",
@@ -55,14 +47,15 @@ export interface DetailsPage {
 /** The details page of an object that has no current version. */
 export function deletedPage(
   location: Pick<ObjectVersion, "bucket" | "name">,
-  { history, offers, refused }: Pick<DetailsPage, "history" | "offers"> & Partial<Pick<DetailsPage, "refused">>,
+  { history, offers, refused, done }: Pick<DetailsPage, "history" | "offers" | "refused" | "done">,
 ): Html {
   const folder = location.name.slice(0, location.name.lastIndexOf("/") + 1);
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(location.bucket, folder)} / ${location.name.slice(folder.length)}</h1></div>
+${done === "delete-version" && html`<p class="notice" data-level="good" role="status">${DONE[done]}</p>`}
 <p class="notice" data-level="warn">The object was deleted, or has expired.</p>
 ${problemNotice(refused?.problem)}
-${historySection(location, history, { offers, currentId: undefined })}`;
+${historySection(location, history, { offers, current: null })}`;
 }
 
 export function detailsPage(page: DetailsPage): Html {
@@ -86,8 +79,8 @@ ${problemNotice(refused?.problem)}
 ${accessSection(page)}
 ${page.hasObjectLock && (page.offers("hold") || page.offers("retention")) && lockSection(page)}
 ${page.offers("tags") && tagSection(page)}
-${page.targets.length > 0 && copySection(page)}
-${historySection(object, page.history, { offers: page.offers, currentId: object.id })}
+${page.targets.length > 0 && !name.endsWith("/") && copySection(page)}
+${historySection(object, page.history, { offers: page.offers, current: object })}
 ${replicaSection(page)}`;
 }
 
@@ -148,7 +141,7 @@ function accessSection({ object, publicRead, offers }: DetailsPage): Html {
   const mayBePublic = reach === "yes" || reach === "depends";
   const explanation = html`<p>${PUBLIC_READ[reach]} ${fixedNote} ${keyNote}</p>`;
   return html`<section class="topic"><div><h2>Access${objectBadge(reach)}</h2>${explanation}${mayBePublic && address}</div>
-${buttons.length > 0 && html`<form method="post" action="${detailsPath(object)}"><p>${buttons}</p></form>`}</section>`;
+${buttons.length > 0 && html`<form method="post" action="${detailsPath(object)}"><p>${buttons}</p>${guardFields(shownObject("public", object))}</form>`}</section>`;
 }
 
 function lockSection({ object, offers, refused }: DetailsPage): Html {
@@ -158,21 +151,24 @@ function lockSection({ object, offers, refused }: DetailsPage): Html {
     mode: retention.mode,
     until: new Date(retention.untilMs + 999).toISOString().slice(0, 19),
   };
-  const fields = refused?.fields.has("until") ? refused.fields : new URLSearchParams(stored);
+  const fields = refused?.fields.has("until") && !refused.isOutdated ? refused.fields : new URLSearchParams(stored);
   const hold = html`<button name="action" value="${legalHold ? "release" : "hold"}">${legalHold ? "Remove" : "Place"} legal hold</button>`;
   const until = input("Retain until (UTC)", "until", fields, html`type="datetime-local" step="1"`);
   const retain = html`${select("Retention mode", "mode", fields, RETENTION_LABELS)}${until}
 <button name="action" value="retention">Save retention…</button>`;
   const explanation = html`<p>A version can't be deleted during a legal hold or its retention period. These forms change the current version.</p>`;
-  return html`<section class="topic"><div><h2>Object lock</h2>${explanation}${offers("hold") && versionForm(object, hold)}</div>
-${offers("retention") && versionForm(object, retain)}</section>`;
+  return html`<section class="topic"><div><h2>Object lock</h2>${explanation}${offers("hold") && versionForm(object, shownObject("hold", object), hold)}</div>
+${offers("retention") && versionForm(object, shownObject("retention", object), retain)}</section>`;
 }
 
 function tagSection({ object, refused }: DetailsPage): Html {
-  const tags = refused?.fields.has("tag") ? tagFields(refused.fields) : Object.entries(object.details.tags ?? {});
+  const tags =
+    refused?.fields.has("tag") && !refused.isOutdated
+      ? tagFields(refused.fields)
+      : Object.entries(object.details.tags ?? {});
   const rows = tagInputs(tags, OBJECT_TAGS_MAX_COUNT);
   return html`<section class="topic"><div><h2>Tags</h2><p>An object can have ${OBJECT_TAGS_MAX_COUNT} tags. To remove one, clear its key.</p></div>
-<form method="post" action="${detailsPath(object)}" autocomplete="off">${rows}<button name="action" value="tags">Save tags</button></form></section>`;
+<form method="post" action="${detailsPath(object)}" autocomplete="off">${rows}<button name="action" value="tags">Save tags</button>${guardFields(shownObject("tags", object))}</form></section>`;
 }
 
 function copySection({ object, targets, offers, refused }: DetailsPage): Html {
@@ -180,11 +176,11 @@ function copySection({ object, targets, offers, refused }: DetailsPage): Html {
   const name = refused?.fields.get("name") ?? object.name;
   const options = targets.map((each) => html`<option ${each === bucket && "selected"}>${each}</option>`);
   return html`<section class="topic"><div><h2>${offers("move") ? "Rename, move or copy" : "Copy"}</h2>
-<p>No object is replaced. The new object gets the current time, and a large one takes a while.</p></div>
+<p>No object is replaced. To keep the name, enter a folder with its slash, such as <code>2026/</code>. The new object gets the current time, and a large one takes a while.</p></div>
 <form method="post" action="${detailsPath(object)}">
 <label>Bucket <select name="bucket">${options}</select></label>
 <label>New object key <input name="name" value="${name}" required autocomplete="off"></label>
-<p>${offers("move") && html`<button class="primary" name="action" value="move">Rename or move</button> `}<button name="action" value="copy">Copy</button></p>
+<p>${offers("move") && html`<button class="primary" name="action" value="move">Rename or move</button> `}<button name="action" value="copy">Copy</button></p>${guardFields(shownObject("copy", object))}
 </form></section>`;
 }
 

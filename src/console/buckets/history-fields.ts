@@ -5,6 +5,7 @@ import { assertKnown } from "../../http/transfer/responses.ts";
 import { OBJECT_KEY_MAX_BYTES } from "../../metadata/object-key.ts";
 import { RETENTION_MODES } from "../../metadata/object-version.ts";
 import { retentionPeriod } from "../../serving/rules/object-lock.ts";
+import { checkTypedPath } from "../typed-paths.ts";
 
 /** The fields of a new rule, with their labels. */
 export const RULE_PERIODS = {
@@ -53,6 +54,7 @@ function newRule(fields: URLSearchParams, others: readonly LifecycleRule[]): Lif
   if ((days ?? oldDays ?? uploadDays) === undefined) throw invalid("enter at least one number of days");
   if (Buffer.byteLength(prefix) > OBJECT_KEY_MAX_BYTES)
     throw invalid(`a prefix has at most ${OBJECT_KEY_MAX_BYTES} bytes`);
+  checkTypedPath(prefix);
   if (others.length >= RULES_MAX_COUNT) throw invalid(`a bucket has at most ${RULES_MAX_COUNT} rules`);
   const taken = new Set(others.map(({ id }) => id));
   let number = 1;

@@ -11,10 +11,9 @@ import {
 import type { ListedVersion } from "../../metadata/store/versions/versions.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { pathTo } from "../../protocol/routes.ts";
+import { guardFields } from "../sent-form.ts";
 import { time, utcText } from "../time.ts";
-
-export const VERSION_ACTIONS = ["hold", "release", "retention", "delete-version"] as const;
-export type VersionAction = (typeof VERSION_ACTIONS)[number];
+import { shownObject, type VersionAction } from "./object-actions.ts";
 
 export interface ObjectHistory {
   /** The object's versions, the latest first. */
@@ -32,16 +31,18 @@ export function lockText({ retention, legalHold }: Lock): Html | null {
   return html`${retention.mode.toLowerCase()} until ${time(retention.untilMs)}${legalHold && ", legal hold"}`;
 }
 
-/** Renders the table of an object's versions. `currentId` identifies the current one. */
+/** Renders the table of an object's versions. `current` is null for a deleted object. */
 export function historySection(
   location: ObjectLocation,
   { versions, hasMore }: ObjectHistory,
   {
     offers,
-    currentId,
-  }: { readonly offers: (form: VersionAction | "restore") => boolean; readonly currentId: string | undefined },
+    current,
+  }: { readonly offers: (form: VersionAction | "restore") => boolean; readonly current: ObjectVersion | null },
 ): Html | null {
   if (versions.length === 0) return null;
+  const currentId = current?.id;
+  const restoreGuards = guardFields(shownObject("restore", current));
   const rows = versions.map((version) => {
     const { id, state, details } = version;
     const sinceMs = version.publication.clockReadingsMs[0] as number;
@@ -51,12 +52,13 @@ export function historySection(
     const noncurrentLabel = state === "gone" ? "kept for a limited time" : "noncurrent version";
     const what = id === currentId ? "current" : noncurrentLabel;
     const restoreButton = html`<button class="small" name="version" value="${id}" aria-label="Restore the version of ${since}">Restore</button>`;
-    const restore = html`<form method="post" action="${detailsPath(location)}"><input type="hidden" name="action" value="restore">${restoreButton}</form>`;
+    const restore = html`<form method="post" action="${detailsPath(location)}"><input type="hidden" name="action" value="restore">${restoreButton}${restoreGuards}</form>`;
     const change = (action: VersionAction, text: string, label: string) =>
       state === "live" &&
       offers(action) &&
       versionForm(
         version,
+        shownObject(action, current),
         html`<button class="small" name="action" value="${action}" aria-label="${label} the version of ${since}">${text}</button>`,
       );
     const changes = [
@@ -83,6 +85,6 @@ export function download({ bucket, name, id }: ObjectVersion, what: string): Htm
   return html`<a href="${path}" download="${name.slice(name.lastIndexOf("/") + 1)}" aria-label="Download ${what}">Download</a>`;
 }
 
-export function versionForm(version: Version, controls: Html): Html {
-  return html`<form method="post" action="${detailsPath(version)}"><input type="hidden" name="version" value="${versionIdOf(version)}">${controls}</form>`;
+export function versionForm(version: Version, shown: unknown, controls: Html): Html {
+  return html`<form method="post" action="${detailsPath(version)}"><input type="hidden" name="version" value="${versionIdOf(version)}">${controls}${guardFields(shown)}</form>`;
 }

@@ -75,7 +75,7 @@ export const LIFECYCLE_SECTION: SettingsSection = {
       fields,
       html`placeholder="all objects" ${faultIn(page, "lifecycle", "prefix")}`,
     );
-    const controls = html`${prefix}${periods}<button class="primary">Add the rule</button>`;
+    const controls = html`${ASK_FIRST}${prefix}${periods}<button class="primary">Add the rule</button>`;
     const form = settingsForm(page, "lifecycle", controls);
     return html`<details ${page.refused?.topic === "lifecycle" && "open"}><summary>New lifecycle rule</summary>${form}</details>`;
   },

@@ -1,8 +1,8 @@
-import type { BucketSettings } from "../../buckets/settings.ts";
 import { formatBytes, formatCount } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { bar } from "../dashboard/nodes-section.ts";
-import { BYTE_UNITS, fieldsOf, TIME_UNITS, type Units } from "./settings-fields.ts";
+import { lifetimeIn } from "./lifetime.ts";
+import { BYTE_UNITS, TIME_UNITS, type Units } from "./settings-fields.ts";
 import { DELETES, faultIn, type SettingsPage, type SettingsSection } from "./settings-section.ts";
 
 export const LIMIT_SECTIONS: readonly SettingsSection[] = [
@@ -10,7 +10,7 @@ export const LIMIT_SECTIONS: readonly SettingsSection[] = [
     topic: "expiry",
     title: "Expiry",
     shownBy: "s3:GetLifecycleConfiguration",
-    state: ({ settings }) => (settings.ttlSeconds === null ? "Off" : html`After ${lifetimeOf(settings)} ${DELETES}`),
+    state: expiryState,
     explanation: explainExpiry,
     editor: (page, fields, save) => save(expiryForm(fields, faultIn(page, "expiry"))),
   },
@@ -28,20 +28,36 @@ export const LIMIT_SECTIONS: readonly SettingsSection[] = [
     shownBy: "s3:GetLifecycleConfiguration",
     state: ({ settings: { maxBytes } }) => (maxBytes === null ? "Off" : html`${formatBytes(maxBytes)} ${DELETES}`),
     explanation: () => "If the bucket grows above this size, the least recently used objects are deleted.",
-    editor: (page, fields, save) => save(cacheForm(fields, faultIn(page, "cache"))),
+    editor: (page, fields, save) =>
+      page.settings.versioning && page.settings.maxBytes === null
+        ? html`<p>A bucket with versioning can't be a cache. Use a quota, and a lifecycle rule for noncurrent versions.</p>`
+        : save(cacheForm(fields, faultIn(page, "cache"))),
   },
 ];
 
-function explainExpiry({ settings }: SettingsPage): string {
-  if (settings.ttlSeconds === null && settings.lifecycle)
-    return "Objects expire only by a lifecycle rule, or at a time that their upload set.";
-  if (settings.ttlSeconds === null) return "Objects are kept until they are deleted, unless their upload set a time.";
-  return `Objects are deleted ${lifetimeOf(settings)} after their upload, unless it set another time.`;
+function expiryState({ settings }: SettingsPage): Html | string {
+  const { seconds, ruleId, hasEarlier } = lifetimeIn(settings);
+  if (seconds === null) return hasEarlier ? html`For some objects, by lifecycle rules ${DELETES}` : "Off";
+  const source = ruleId !== undefined && " by a lifecycle rule";
+  return html`After ${periodText(seconds)}${source}${hasEarlier && ", for some objects earlier"} ${DELETES}`;
 }
 
-function lifetimeOf(settings: BucketSettings): string {
-  const fields = fieldsOf(settings);
-  return formatCount(Number(fields.get("ttl")), fields.get("ttl_unit")?.slice(0, -1) ?? "");
+function explainExpiry({ settings }: SettingsPage): string {
+  const { seconds, ruleId, hasEarlier } = lifetimeIn(settings);
+  if (seconds === null && settings.lifecycle)
+    return "Objects expire only by a lifecycle rule, or at a time that their upload set.";
+  if (seconds === null) return "Objects are kept until they are deleted, unless their upload set a time.";
+  const main =
+    ruleId === undefined
+      ? `Objects are deleted ${periodText(seconds)} after their upload, unless it set another time.`
+      : `The lifecycle rule ${ruleId} deletes all objects after ${periodText(seconds)}, so a longer time here has no effect.`;
+  return hasEarlier ? `${main} Lifecycle rules delete some objects earlier.` : main;
+}
+
+/** Uses the largest unit that shows the time exactly. */
+function periodText(seconds: number): string {
+  const [unit = "", size = 1] = [...TIME_UNITS].find(([, each]) => seconds % each === 0) ?? [];
+  return formatCount(seconds / size, unit.slice(0, -1));
 }
 
 function expiryForm(fields: URLSearchParams, fault: Html | false): Html {

@@ -7,6 +7,7 @@ import { type EventRule, textOfRule } from "../../metadata/store/events/event.ts
 import type { ObjectApiContext } from "../../serving/context.ts";
 import { checkAddedRules, checkEventRules } from "../../serving/rules/notifications.ts";
 import { choice, input, select } from "../controls.ts";
+import { checkTypedPath } from "../typed-paths.ts";
 import { faultIn, type SettingsPage, type SettingsSection, settingsForm } from "./settings-section.ts";
 
 const EVENTS = ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"];
@@ -63,6 +64,7 @@ export function notificationsIn(
   }
   const target = fields.get("target") ?? "";
   const prefix = fields.get("prefix") ?? "";
+  checkTypedPath(prefix);
   const suffix = fields.get("suffix") ?? "";
   const events = [...new Set(fields.getAll("event"))];
   const eventRules = [...former, { id: "", arn: `arn:minio:sqs::${target}:webhook`, target, events, prefix, suffix }];

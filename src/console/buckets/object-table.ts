@@ -3,7 +3,7 @@ import { lookup } from "mime-types";
 import type { Reach } from "../../access/effective-access.ts";
 import { formatBytes } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
-import type { ObjectDetails, ObjectVersion } from "../../metadata/object-version.ts";
+import { etagOf, type ObjectDetails, type ObjectVersion } from "../../metadata/object-version.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { objectBadge } from "../access-table.ts";
 import { time } from "../time.ts";
@@ -20,11 +20,20 @@ export type SortOrder = (typeof ORDERS)[number];
 export interface TableEntry {
   readonly name: string;
   /** The object's attributes, or null for a folder. */
-  readonly object: (Pick<ObjectVersion, "sizeBytes"> & Pick<ObjectDetails, "modifiedMs" | "type" | "acl">) | null;
+  readonly object: ListedObject | null;
 }
 
-export function entryOf({ name, sizeBytes, details: { modifiedMs, type, acl } }: ObjectVersion): TableEntry {
-  return { name, object: { sizeBytes, modifiedMs, type, acl } };
+interface ListedObject extends Pick<ObjectVersion, "sizeBytes">, Pick<ObjectDetails, "type" | "acl"> {
+  /** When the object was last changed. For a deleted object, that is its deletion. */
+  readonly modifiedMs: number;
+  /** Lets a deletion spare an object that has been replaced since the page was loaded. */
+  readonly etag?: string;
+}
+
+export function entryOf(version: ObjectVersion): TableEntry {
+  const { name, sizeBytes, details } = version;
+  const { modifiedMs, type, acl } = details;
+  return { name, object: { sizeBytes, modifiedMs, type, acl, etag: etagOf(version) } };
 }
 
 export interface ObjectTable {
@@ -50,7 +59,7 @@ export async function objectTable(table: ObjectTable): Promise<Html> {
     await turn();
   }
   const all = html`<input type="checkbox" id="all" aria-label="Select all" autocomplete="off">`;
-  const columns = html`${column("Name", "name", table)}${column("Size", "-size", table)}${column("Modified", "-time", table)}`;
+  const columns = html`${column("Name", "name", table)}${column("Size", "-size", table)}${column(table.isDeleted ? "Deleted" : "Modified", "-time", table)}`;
   const header = html`<tr><td>${canSelect && all}</td>${columns}<th scope="col"><span class="hidden">Actions</span></th></tr>`;
   return html`<table class="list" data-bucket="${bucket}">
 <thead>${header}</thead>
@@ -76,23 +85,34 @@ function row({ name, object }: TableEntry, table: ObjectTable): Html {
     html`<button name="${action}" aria-label="${text} ${shown}">${text}</button>`;
   const box = html`<td>${canSelect && html`<input type="checkbox" aria-label="Select ${shown}" autocomplete="off">`}</td>`;
   const change = mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"));
+  if (!object && isDeleted) {
+    const nameCell = html`<th scope="row"><a href="?prefix=${encoded}&amp;deleted">${shown}</a></th>`;
+    const restore = mayWrite && html`<button name="restore" aria-label="Restore the folder ${shown}">Restore</button>`;
+    return html`<tr class="folder" data-name="${encoded}"><td></td>${nameCell}<td></td><td></td><td>${restore}</td></tr>`;
+  }
+  const reach = publicRead?.({ name, object });
   if (!object) {
-    const nameCell = html`<th scope="row"><a href="?prefix=${encoded}">${shown}</a></th>`;
+    const nameCell = html`<th scope="row"><a href="?prefix=${encoded}">${shown}</a>${folderBadge(reach)}</th>`;
     const sizeButton = html`<button name="size" aria-label="Show size of ${shown}">Show size</button>`;
     const archiveLink = html`<a href="?archive&amp;prefix=${encoded}" aria-label="Download ${shown}">Download</a>`;
     const cells = html`${box}${nameCell}<td>${sizeButton}</td><td></td><td>${menu(shown, [archiveLink, change])}</td>`;
     return html`<tr class="folder" data-name="${encoded}">${cells}</tr>`;
   }
   const path = `${pathTo("bucket", bucket)}${encoded}`;
-  const link = html`<a href="${path}" data-preview="${object.type ?? lookup(name)}">${shown}</a>${objectBadge(publicRead?.({ name, object }))}`;
+  const link = html`<a href="${path}" data-preview="${object.type ?? lookup(name)}">${shown}</a>`;
   const details = html`<a href="${pathTo("bucket", bucket)}?details=${encoded}" aria-label="Details of ${shown}">Details</a>`;
   const fileName = name.slice(name.lastIndexOf("/") + 1);
   const download = html`<a href="${path}" download="${fileName}" aria-label="Download ${shown}">Download</a>`;
   const reading = html`${mayInspect && details}${button("share", "Share")}${download}`;
-  const nameCell = html`<th scope="row">${isDeleted ? shown : link}</th>`;
-  const attributeCells = html`<td>${formatBytes(object.sizeBytes)}</td><td>${time(object.modifiedMs, "minutes")}</td>`;
+  const nameCell = html`<th scope="row">${isDeleted ? shown : link}${objectBadge(reach)}</th>`;
+  const attributeCells = html`<td>${formatBytes(object.sizeBytes)}</td><td>${time(object.modifiedMs, isDeleted ? "seconds" : "minutes")}</td>`;
+  const etag = !isDeleted && object.etag !== undefined && html` data-etag="${object.etag}"`;
   const actionCell = html`<td>${isDeleted ? change : menu(shown, [reading, change])}</td>`;
-  return html`<tr data-name="${encoded}">${box}${nameCell}${attributeCells}${actionCell}</tr>`;
+  return html`<tr data-name="${encoded}"${etag}>${box}${nameCell}${attributeCells}${actionCell}</tr>`;
+}
+
+function folderBadge(reach: Reach | undefined): Html | false {
+  return reach === "depends" ? html` <span class="tag warn">partly public</span>` : objectBadge(reach);
 }
 
 /** It opens without scripts. Because all menus have the same name, browsers keep only one of them open. */

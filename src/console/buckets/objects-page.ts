@@ -4,7 +4,7 @@ import { pathTo } from "../../protocol/routes.ts";
 import type { FoundReplicas } from "../../serving/blobs.ts";
 import { time } from "../time.ts";
 import { type BucketSummary, bucketBadges } from "./badges.ts";
-import { type ObjectTable, objectTable, type SortOrder } from "./object-table.ts";
+import { type ObjectTable, objectTable, type SortOrder, type TableEntry } from "./object-table.ts";
 
 /** The text of a short page without entries. */
 export const NONE_SO_FAR = "Nothing was found so far. The search continues on the next page.";
@@ -16,6 +16,8 @@ export interface ObjectsPage extends Pick<ObjectTable, "bucket" | "entries" | "m
   readonly next: string | null;
   readonly isDeleted: boolean;
   readonly maxUploadBytes: number;
+  /** The bucket does not exist. An upload through the page would create it. */
+  readonly isMissing?: boolean;
   /** The bucket's properties, or null if the viewer may not see its settings. */
   readonly summary: BucketSummary | null;
   readonly mayAdd: boolean;
@@ -30,36 +32,47 @@ export interface ObjectSearch {
   /** Whether the text may occur anywhere in an object key. Otherwise it is a prefix. */
   readonly isAnywhere: boolean;
   /** The folder to search. By default, all buckets are searched. */
-  readonly within?: { readonly bucket: string; readonly folder: string };
+  readonly within?: { readonly bucket: string; readonly folder: string; readonly isDeleted?: boolean };
 }
 
 /** The element in which scripts show their messages, and to which they move the focus. */
 export const MESSAGE = html`<div id="message" role="status" tabindex="-1"></div>`;
 
-export async function searchPage(
-  search: ObjectSearch & { readonly isComplete: boolean },
-  found: readonly ObjectTable[],
-): Promise<Html> {
-  const { text, isAnywhere, within, isComplete } = search;
+export interface SearchPage extends ObjectSearch {
+  readonly isComplete: boolean;
+  /** The blob whose hash is the text. */
+  readonly blob?: FoundReplicas | null;
+  /** Says which part of the search has failed. */
+  readonly problem?: string | undefined;
+}
+
+export async function searchPage(search: SearchPage, found: readonly ObjectTable[]): Promise<Html> {
+  const { text, isAnywhere, within, isComplete, blob, problem } = search;
   const tables: Html[] = [];
   for (const each of found) tables.push(html`${!within && html`<h2>${each.bucket}</h2>`}${await objectTable(each)}`);
   const breadcrumbs = html`<a href="${pathTo("buckets")}">Buckets</a>${within && html` / ${crumbs(within.bucket, within.folder)}`}`;
   const more = "There may be more: the search has stopped early. Search in a folder, or for a longer text.";
   return html`
-${heading(html`${breadcrumbs}: keys that ${isAnywhere ? "contain" : "begin with"} “${text}”`, search)}
+${heading(html`${breadcrumbs}: ${within?.isDeleted && "deleted "}keys that ${isAnywhere ? "contain" : "begin with"} “${text}”`, search)}
 ${!isComplete && html`<p class="notice" data-level="warn">${more}</p>`}
-<section id="files">${tables.length === 0 ? html`<p class="empty">Nothing was found.</p>` : tables}</section>
+${problem && html`<p class="notice" data-level="warn">${problem}</p>`}
+${blob && html`<section><h2>Blob</h2>${blobFacts(blob)}</section>`}
+<section id="files" ${tables.length === 0 && blob && "hidden"}>${tables.length === 0 ? html`<p class="empty">Nothing was found.</p>` : tables}</section>
 ${MESSAGE}`;
 }
 
-export function blobPage({ key, wanted, copies }: FoundReplicas): Html {
+export function blobPage(blob: FoundReplicas): Html {
   return html`
 <h1><a href="${pathTo("buckets")}">Buckets</a> / Blob</h1>
-<section>
+<section>${blobFacts(blob)}</section>`;
+}
+
+function blobFacts({ key, wanted, copies }: FoundReplicas): Html {
+  return html`
 <p class="mono">${key}</p>
 <p><a href="${pathTo("file", key)}" download="${key}">Download</a>, or see its replicas. There should be ${formatNumber(wanted)}.</p>
 ${replicaTable(copies)}
-</section>`;
+`;
 }
 
 export function replicaTable(copies: FoundReplicas["copies"]): Html {
@@ -78,11 +91,13 @@ export async function objectsPage(page: ObjectsPage): Promise<Html> {
   const text = prefix.slice(folder.length);
   const linkTo = (sort: SortOrder) => query({ prefix, sort, ...(isDeleted ? { deleted: "" } : {}) });
   const canSelect = mayWrite || !isDeleted;
-  const table = await objectTable({ ...page, folder, canSelect, sorting: { order, linkTo } });
+  const rows = isDeleted ? [...foldersOf(entries, folder), ...entries] : entries;
+  const table = await objectTable({ ...page, entries: rows, folder, canSelect, sorting: { order, linkTo } });
   const empty = isDeleted ? "There are no deleted objects that can be restored." : "There are no objects here.";
   return html`
-${heading(html`<a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)}`, { text, isAnywhere: text === "", within: { bucket, folder } })}
+${heading(html`<a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder)}`, { text, isAnywhere: text === "", within: { bucket, folder, isDeleted } })}
 ${mayInspect && bucketTabs(bucket, folder, isDeleted ? "Deleted objects" : "Objects", { hasHistory, hasSettings: summary !== null })}
+${page.isMissing && missingNotice(bucket, mayAdd && (isDeleted ? "Restoring an object" : "An upload"))}
 ${summary && html`<p class="badges">${bucketBadges(summary)}</p>`}
 ${mayAdd && !isDeleted && uploadSection(page)}
 <section id="files" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}">
@@ -90,6 +105,23 @@ ${entries.length === 0 ? html`<p class="empty">${next === null ? empty : NONE_SO
 ${next !== null && html`<p><a href="${next}">Next page</a></p>`}
 </section>
 ${MESSAGE}`;
+}
+
+/** Deleted objects are listed with their whole keys, to show their times. Their folders get rows too, for Restore. */
+function foldersOf(entries: readonly TableEntry[], folder: string): TableEntry[] {
+  const names = entries.flatMap(({ name }) => {
+    const end = name.indexOf("/", folder.length);
+    return end === -1 ? [] : name.slice(0, end + 1);
+  });
+  return [...new Set(names)].sort().map((name) => ({ name, object: null }));
+}
+
+/**
+ * Only on a page with this notice may scripts create the bucket: see `actionHeaders` in `assets/requests.js`. `creator`
+ * is the action that would, if the viewer has one.
+ */
+export function missingNotice(bucket: string, creator: string | false): Html {
+  return html`<p id="no-bucket" class="notice" data-level="warn">The bucket ${bucket} does not exist. ${creator && `${creator} creates it.`}</p>`;
 }
 
 export function bucketTabs(
@@ -142,7 +174,7 @@ export function heading(title: Html, { text, isAnywhere, within }: ObjectSearch)
   return html`
 <div class="heading"><h1>${title}</h1>
 <form role="search" action="${within ? pathTo("bucket", within.bucket) : pathTo("buckets")}" class="line">
-${within && html`<input type="hidden" name="prefix" value="${within.folder}">`}
+${within && html`<input type="hidden" name="prefix" value="${within.folder}">`}${within?.isDeleted && html`<input type="hidden" name="deleted">`}
 <label><span class="hidden">${label}</span><input type="search" name="search" value="${text}" placeholder="Object key"></label>
 <select name="match" aria-label="Where in the key"><option value="any">Any part</option>${prefixOption}</select>
 <button>Search</button>

@@ -4,7 +4,7 @@ import type { ChangedObject, EarlierObject } from "../../metadata/store/versions
 import { pathTo } from "../../protocol/routes.ts";
 import { time } from "../time.ts";
 import { detailsPath, download } from "./history-page.ts";
-import { bucketTabs, crumbs, MESSAGE, NONE_SO_FAR, query } from "./objects-page.ts";
+import { bucketTabs, crumbs, MESSAGE, missingNotice, NONE_SO_FAR, query } from "./objects-page.ts";
 
 /** Changes that followed each other without a pause. */
 export interface ChangeBurst {
@@ -36,6 +36,8 @@ export interface PastPage {
   readonly problem: string | undefined;
   readonly mayWrite: boolean;
   readonly hasSettings: boolean;
+  /** The bucket does not exist. A rollback would create it. */
+  readonly isMissing: boolean;
 }
 
 const MARKS = {
@@ -56,6 +58,7 @@ export function pastPage(page: PastPage): Html {
   return html`
 <div class="heading"><h1><a href="${pathTo("buckets")}">Buckets</a> / ${crumbs(bucket, folder, chosen)}</h1></div>
 ${bucketTabs(bucket, folder, "History", { hasSettings })}
+${page.isMissing && missingNotice(bucket, page.mayWrite && "A rollback")}
 ${moments.length > 0 && momentSection(page)}
 <section id="past" data-bucket="${bucket}" data-folder="${encodeURIComponent(folder)}" data-at="${at}">
 ${timeForm(page)}

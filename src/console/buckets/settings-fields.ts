@@ -1,6 +1,6 @@
 import type { CorsRule } from "../../buckets/setting-values.ts";
 import { BLOCKS, OWNERSHIPS, type PublicAccessBlock } from "../../buckets/setting-values.ts";
-import type { BucketSettings } from "../../buckets/settings.ts";
+import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
 import { CaskError } from "../../core/errors.ts";
 import { problemOfRules, RULES_MAX_COUNT } from "../../http/transfer/cors-rules.ts";
 import { assertKnown } from "../../http/transfer/responses.ts";
@@ -9,7 +9,8 @@ import { POLICY_MAX_BYTES } from "../../iam/policy/document.ts";
 import { shownPolicy } from "../../serving/rules/bucket-access.ts";
 import { ALGORITHM, KMS } from "../../serving/rules/encryption.ts";
 import { tagsOf } from "../../serving/rules/tags.ts";
-import { indented, tagFields } from "../controls.ts";
+import { checkTagRows, indented, tagFields } from "../controls.ts";
+import { checkTypedPath } from "../typed-paths.ts";
 
 /** Each topic has a form of its own, so that saving one leaves the others as they are. */
 export type SimpleTopic = "access" | "block" | "ownership" | "tags" | "expiry" | "quota" | "cache" | "cors";
@@ -60,11 +61,16 @@ function amountFields(name: string, value: number | null, units: Units): Record<
 }
 
 /** Returns the settings that a form asks for. Throws BAD_REQUEST, or an S3Error. */
-export function changesIn(topic: SimpleTopic, fields: URLSearchParams, bucket: string): Partial<BucketSettings> {
-  if (topic === "access") return accessIn(fields, bucket);
+export function changesIn(
+  topic: SimpleTopic,
+  fields: URLSearchParams,
+  bucket: string,
+  former = DEFAULTS,
+): Partial<BucketSettings> {
+  if (topic === "access") return accessIn(fields, bucket, former);
   if (topic === "block") return blockIn(fields);
   if (topic === "ownership") return ownershipIn(fields);
-  if (topic === "tags") return tagsIn(fields);
+  if (topic === "tags") return tagsIn(fields, former);
   if (topic === "cors") return { cors: rulesIn(fields) };
   if (topic === "expiry") return { ttlSeconds: amountIn(fields, "ttl", TIME_UNITS) };
   if (topic === "quota") return { quotaBytes: amountIn(fields, "quota", BYTE_UNITS) };
@@ -86,8 +92,9 @@ function ownershipIn(fields: URLSearchParams): Partial<BucketSettings> {
   throw invalid(`ownership: expected one of ${OWNERSHIPS.join(", ")}`);
 }
 
-function tagsIn(fields: URLSearchParams): Partial<BucketSettings> {
+function tagsIn(fields: URLSearchParams, former: BucketSettings): Partial<BucketSettings> {
   assertKnown("field", fields.keys(), ["tag", "value"]);
+  checkTagRows(fields, Object.keys(former.tags ?? {}).length);
   const pairs = tagFields(fields);
   return { tags: pairs.length > 0 ? tagsOf(pairs, BUCKET_TAGS_MAX_COUNT) : null };
 }
@@ -102,7 +109,7 @@ function amountIn(fields: URLSearchParams, name: string, units: Units): number |
   throw invalid(`${text} ${unit} is not possible: enter a number above 0, or leave the field empty`);
 }
 
-function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettings> {
+function accessIn(fields: URLSearchParams, bucket: string, former: BucketSettings): Partial<BucketSettings> {
   assertKnown("field", fields.keys(), ["public", "prefixes"]);
   const choice = fields.get("public");
   if (choice === "none") return { acl: "private", publicPrefixes: [], policy: null };
@@ -112,6 +119,7 @@ function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettin
   if (publicPrefixes.length === 0 || publicPrefixes.some((prefix) => /[*?]/.test(prefix))) {
     throw invalid("enter the public prefixes, without * and ?");
   }
+  for (const prefix of publicPrefixes) if (!former.publicPrefixes.includes(prefix)) checkFolder(prefix);
   // S3 clients see the same setting as a policy.
   const Resource = publicPrefixes.map(
     (prefix) => `arn:aws:s3:::${bucket}/${prefix.replaceAll(/\$(?=\{)/g, "$${$$}")}*`,
@@ -120,6 +128,26 @@ function accessIn(fields: URLSearchParams, bucket: string): Partial<BucketSettin
   const policy = JSON.stringify({ Version: "2012-10-17", Statement });
   if (Buffer.byteLength(policy) > POLICY_MAX_BYTES) throw invalid("there are too many prefixes");
   return { acl: "private", publicPrefixes, policy };
+}
+
+/** Without its slash, a public prefix would also open the folders and objects whose names begin with it. */
+function checkFolder(prefix: string): void {
+  checkTypedPath(prefix);
+  if (prefix.endsWith("/")) return;
+  throw invalid(
+    `public prefixes end with a slash: write ${prefix}/, because ${prefix} would also open ${prefix}-secret/. ` +
+      "For other prefixes, edit the bucket policy",
+  );
+}
+
+/** Returns an origin as browsers send it: in lower case, and without the default port. */
+function normalOrigin(origin: string): string {
+  const url = /^https?:\/\/[^*]*$/i.test(origin) ? URL.parse(origin) : null;
+  if (url) return url.origin;
+  return origin
+    .toLowerCase()
+    .replace(/^(https:.*):443$/, "$1")
+    .replace(/^(http:.*):80$/, "$1");
 }
 
 /**
@@ -152,7 +180,12 @@ function rulesIn(fields: URLSearchParams): CorsRule[] {
     const site = splitList(origins).find((each) => !/^(null|[^/]*\*[^/]*|[^/]+:\/\/[^/]+)$/.test(each));
     if (site !== undefined)
       throw invalid(`${site} is not an origin: write it like https://example.com, without a path`);
-    const lists = { origins: splitList(origins), methods, headers: splitList(headers), exposed: splitList(exposed) };
+    const lists = {
+      origins: splitList(origins).map(normalOrigin),
+      methods,
+      headers: splitList(headers),
+      exposed: splitList(exposed),
+    };
     return { id: id || undefined, ...lists, maxAgeSeconds: maxAge === "" ? undefined : Number(maxAge) };
   });
   const problem = problemOfRules(rules);

@@ -2,6 +2,7 @@ import { type Html, html } from "../../http/html.ts";
 import { BUCKET_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { problemNotice, tagFields, tagInputs } from "../controls.ts";
+import { guardFields } from "../sent-form.ts";
 import { ACCESS_SECTIONS, presetOf } from "./access-settings.ts";
 import { ENCRYPTION_SECTION } from "./encryption-settings.ts";
 import { LIFECYCLE_SECTION, LOCK_SECTION, VERSIONING_SECTION } from "./history-settings.ts";
@@ -16,6 +17,7 @@ import {
   type SettingsSection,
   settingsSection,
 } from "./settings-section.ts";
+import { shownSettings } from "./shown-settings.ts";
 
 const TAG_SECTION: SettingsSection = {
   topic: "tags",
@@ -60,8 +62,15 @@ ${may("s3:DeleteBucket") && deleteSection(page)}
 ${SECTIONS.some(({ topic }) => !mayChange(page, topic)) && html`<p><small>This page offers only what your access key may do.</small></p>`}`;
 }
 
-function deleteSection({ bucket, files, old }: SettingsPage): Html {
-  const form = html`<form method="post" action="?delete"><p>This can't be undone.</p><button class="danger">Delete ${bucket}</button></form>`;
+/** An access key for one bucket has no other form with which to create it. */
+export function missingBucketPage(bucket: string, mayCreate: boolean): Html {
+  const form = html`<form method="post" action="?create"><button class="primary">Create ${bucket}</button></form>`;
+  return html`<p class="notice" data-level="warn">The bucket ${bucket} does not exist.</p>${mayCreate && form}`;
+}
+
+function deleteSection({ bucket, files, old, settings }: SettingsPage): Html {
+  const guards = guardFields(shownSettings("delete-bucket", settings));
+  const form = html`<form method="post" action="?delete"><p>This can't be undone.</p><button class="danger">Delete ${bucket}</button>${guards}</form>`;
   const action =
     files > 0 || old
       ? html`<p><a href="${pathTo("bucket", bucket)}">Delete its objects</a>${old && " and their versions"} first.</p>`

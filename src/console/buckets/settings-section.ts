@@ -5,6 +5,8 @@ import { type Html, html } from "../../http/html.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import type { BucketTotals } from "../../metadata/store/lists.ts";
 import { INVALID, problemNotice, type Rejection } from "../controls.ts";
+import { guardFields } from "../sent-form.ts";
+import { shownSettings } from "./shown-settings.ts";
 
 export interface SettingsPage extends BucketTotals {
   readonly settings: BucketSettings;
@@ -52,7 +54,7 @@ export const ASK_FIRST = html`<input type="hidden" name="confirmed" value="no">`
 
 /** Marks a field if its form was rejected with a message that contains `about`. */
 export function faultIn({ refused }: SettingsPage, topic: SettingsTopic, about = ""): Html | false {
-  return refused?.topic === topic && refused.problem.includes(about) && INVALID;
+  return refused?.topic === topic && !refused.isOutdated && refused.problem.includes(about) && INVALID;
 }
 
 export function mayChange({ may }: Pick<SettingsPage, "may">, topic: SettingsTopic): boolean {
@@ -61,7 +63,9 @@ export function mayChange({ may }: Pick<SettingsPage, "may">, topic: SettingsTop
 
 /** Wraps controls in a topic's form. Returns false for a viewer who may not submit it. */
 export function settingsForm(page: SettingsPage, topic: SettingsTopic, content: Html): Html | false {
-  return mayChange(page, topic) && html`<form method="post" action="?settings=${topic}#${topic}">${content}</form>`;
+  if (!mayChange(page, topic)) return false;
+  const guards = guardFields(shownSettings(topic, page.settings));
+  return html`<form method="post" action="?settings=${topic}#${topic}">${content}${guards}</form>`;
 }
 
 /** Renders a section. Its form shows the `stored` values, or the user's input if that was just rejected. */
@@ -70,7 +74,8 @@ export function settingsSection(section: SettingsSection, page: SettingsPage, st
   const refused = page.refused?.topic === topic ? page.refused : undefined;
   const save = (controls: Html) =>
     html`${settingsForm(page, topic, html`${controls}<button class="primary" aria-label="Save ${title}">Save</button>`)}`;
-  const form = mayChange(page, topic) && editor(page, refused?.fields ?? stored, save);
+  const fields = refused && !refused.isOutdated ? refused.fields : stored;
+  const form = mayChange(page, topic) && editor(page, fields, save);
   const savedNote = page.saved === topic && html`<p class="good" role="status">Saved.</p>`;
   // The id is on the content, because browsers open a closed element if a link points into it.
   const content = html`<div id="${topic}" class="topic"><div><p>${explanation(page)}</p>${details?.(page)}</div>

@@ -1,5 +1,6 @@
 import type { ServerResponse } from "node:http";
 import { type Html, html } from "../../http/html.ts";
+import type { StartCommands } from "../../protocol/status.ts";
 import type { LivePage, StatusContext } from "../../serving/context.ts";
 import { type ClusterSnapshot, takeSnapshot } from "../../serving/status/snapshot.ts";
 import { isOnlyNode } from "../../serving/status/status.ts";
@@ -13,7 +14,7 @@ import { Viewers } from "./viewers.ts";
 const UPDATE_EVERY_MS = 2_000;
 
 /** The dashboard's sections, by the id of their HTML element. */
-const SECTIONS: Readonly<Record<string, (snapshot: ClusterSnapshot) => Html>> = {
+const SECTIONS: Readonly<Record<string, (snapshot: ClusterSnapshot, startCommands: StartCommands) => Html>> = {
   health: healthSection,
   nodes: ofCluster("nodes", nodesSection),
   storage: (snapshot) => storageSection(snapshot, isOnlyNode(snapshot.status)),
@@ -35,17 +36,19 @@ function ofCluster(id: string, section: (snapshot: ClusterSnapshot) => Html) {
  */
 export class Dashboard implements LivePage {
   private readonly context: StatusContext;
+  private readonly startCommands: StartCommands;
   private readonly viewers = new Viewers();
   private shown: Record<string, string> = {};
   private isRunning = false;
 
-  constructor(context: StatusContext) {
+  constructor(context: StatusContext, startCommands: StartCommands = {}) {
+    this.startCommands = startCommands;
     this.context = context;
   }
 
   async page(): Promise<Html> {
     const snapshot = await takeSnapshot(this.context);
-    return html`${Object.values(SECTIONS).map((section) => section(snapshot))}`;
+    return html`${Object.values(SECTIONS).map((section) => section(snapshot, this.startCommands))}`;
   }
 
   watch(res: ServerResponse): void {
@@ -73,7 +76,9 @@ export class Dashboard implements LivePage {
 
   private async update(): Promise<void> {
     const snapshot = await takeSnapshot(this.context);
-    const now = Object.fromEntries(Object.entries(SECTIONS).map(([id, section]) => [id, section(snapshot).text]));
+    const now = Object.fromEntries(
+      Object.entries(SECTIONS).map(([id, section]) => [id, section(snapshot, this.startCommands).text]),
+    );
     const changed = Object.entries(now).filter(([id, text]) => this.shown[id] !== text);
     this.shown = now;
     if (changed.length > 0) this.viewers.send(eventOf(Object.fromEntries(changed)));

@@ -1,19 +1,27 @@
 import { formatBytes, formatCount, formatNumber, formatSeconds } from "../../core/format.ts";
 import { type Html, html } from "../../http/html.ts";
 import { describeDevice, describeEncryption, describeUnsent } from "../../protocol/continuous-backup.ts";
+import type { StartCommands } from "../../protocol/status.ts";
 import { assessHealth, type ClusterNotice } from "../../serving/status/health/health.ts";
 import type { ClusterSnapshot } from "../../serving/status/snapshot.ts";
-import { isFetchingMetadata, isOnlyNode, type Status } from "../../serving/status/status.ts";
+import {
+  hasRetired,
+  isFetchingMetadata,
+  isOnlyNode,
+  isStopped,
+  nameOf,
+  type Status,
+} from "../../serving/status/status.ts";
 import { time } from "../time.ts";
 
 const HEADLINES = { good: "Healthy", warn: "Needs attention", bad: "Action needed" } as const;
 
 /** Whether the cluster is healthy, what needs attention, and what to do about it. */
-export function healthSection(snapshot: ClusterSnapshot): Html {
+export function healthSection(snapshot: ClusterSnapshot, startCommands: StartCommands = {}): Html {
   const { level, notices, outlook, isFullyReplicated } = assessHealth(snapshot);
   const { members, replication } = snapshot.status;
   const alive = 1 + members.filter(({ state }) => state === "alive").length;
-  const count = 1 + members.filter(({ state }) => state !== "left").length;
+  const count = 1 + members.filter((member) => !hasRetired(member)).length;
   const replicas = formatCount(replication.wanted, "replica");
   const doubt = `Some blobs may ${replication.wanted === 1 ? "be unavailable" : `not have their ${replicas}`}.`;
   const lead =
@@ -26,9 +34,18 @@ export function healthSection(snapshot: ClusterSnapshot): Html {
 <section id="health" data-level="${level}">
 <h1 aria-live="polite">${isSettling ? "Catching up" : HEADLINES[level]}</h1>
 <p class="lead">${isAlone ? "This server stores one copy of each object." : lead}</p>
-<ul class="notices">${shown.map(noticeItem)}</ul>${outlook.map((line) => html`<p>${line}</p>`)}
+<ul class="notices">${shown.map(noticeItem)}</ul>${startAdvice(snapshot.status, startCommands)}${outlook.map((line) => html`<p>${line}</p>`)}
 ${keyFigures(snapshot)}
 </section>`;
+}
+
+function startAdvice({ members }: Status, startCommands: StartCommands): Html[] {
+  return members.flatMap((member) => {
+    const command = startCommands[member.base_url];
+    const isDown = member.state === "dead" || isStopped(member);
+    if (!isDown || command === undefined) return [];
+    return html`<div class="start"><p>To start ${nameOf(member.uuid)} again, run:</p><pre><code>${command}</code></pre></div>`;
+  });
 }
 
 function noticeItem({ code, level, summary, remedy, from }: ClusterNotice): Html {

@@ -2,15 +2,22 @@ import { formatAge, formatBytes, formatDue, formatMs, formatNumber, formatSecond
 import { added, countIn, percentileMs, STEP_SECONDS } from "../../core/traffic.ts";
 import { type Html, html } from "../../http/html.ts";
 import type { NodeOverview, Progress, ScrubProgress } from "../../peer/overview-protocol.ts";
-import type { ClusterSnapshot, ShownNode } from "../../serving/status/snapshot.ts";
-import type { MemberStatus } from "../../serving/status/status.ts";
+import { type ClusterSnapshot, type ShownNode, shownMember } from "../../serving/status/snapshot.ts";
+import { isStopped, type MemberStatus } from "../../serving/status/status.ts";
 
 /** The table shows the requests of the last minute. */
 const RECENT_STEPS = 60 / STEP_SECONDS;
 
-const STATE_CLASS: Record<MemberStatus["state"], string> = { alive: "good", suspect: "warn", dead: "bad", left: "" };
+const STATE_CLASS: Record<MemberStatus["state"], string> = {
+  alive: "good",
+  suspect: "warn",
+  dead: "bad",
+  left: "warn",
+};
 
-export function nodesSection({ status, nodes }: ClusterSnapshot): Html {
+export function nodesSection({ status, nodes: surveyed }: ClusterSnapshot): Html {
+  const stopped = status.members.filter(isStopped).map((member) => shownMember(member, null));
+  const nodes = [...surveyed, ...stopped].sort((a, b) => (a.name < b.name ? -1 : 1));
   const showsZones = nodes.some(({ zone }) => zone !== null);
   const zones = [...Map.groupBy(nodes, ({ zone }) => zone ?? "")].sort(([a], [b]) =>
     a.localeCompare(b, "en", { numeric: true }),
@@ -41,9 +48,13 @@ function nodeRow(node: ShownNode, status: ClusterSnapshot["status"]): Html {
   return html`<tr>
 <th scope="row">${link} <small>${new URL(node.baseUrl).host}${role}${node.isSelf && ", this node"}</small></th>
 <td data-label="State">${member ? stateOf(member, status.node.version) : ownState(status.node)}</td>
-<td data-label="Disk" class="wide">${member?.state === "dead" ? "" : disk(free, node.overview)}</td>
+<td data-label="Disk" class="wide">${member && isDown(member) ? "" : disk(free, node.overview)}</td>
 ${figures(node)}
 </tr>`;
+}
+
+function isDown({ state }: MemberStatus): boolean {
+  return state === "dead" || state === "left";
 }
 
 function ownState({ writeable, incomplete }: Pick<MemberStatus, "writeable" | "incomplete">): Html {
@@ -53,9 +64,9 @@ function ownState({ writeable, incomplete }: Pick<MemberStatus, "writeable" | "i
 function stateOf(member: MemberStatus, ownVersion: string): Html {
   const { state, version, state_since_seconds: since } = member;
   const time = state === "alive" ? "" : ` for ${formatSeconds(since)}`;
-  const ownRemarks = state === "dead" ? null : remarks(member);
+  const ownRemarks = isDown(member) ? null : remarks(member);
   const otherVersion = isSameVersion(version, ownVersion) ? null : html` <small>version ${version}</small>`;
-  return html`<span class="state ${STATE_CLASS[state]}">${state}${time}</span>${ownRemarks}${otherVersion}`;
+  return html`<span class="state ${STATE_CLASS[state]}">${state === "left" ? "stopped" : state}${time}</span>${ownRemarks}${otherVersion}`;
 }
 
 /** The commit of a node is unknown while it does not respond. */

@@ -1,6 +1,7 @@
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { choice, hiddenFields, INVALID, input, policyEditor, problemNotice, select } from "../controls.ts";
+import { actionField } from "../sent-form.ts";
 
 const PERMISSIONS = {
   read: "read: download and list objects",
@@ -14,6 +15,14 @@ const USES = {
   blobs: "blobs only, with read or write",
   metrics: "reading the metrics only",
 };
+
+const FIELD_LABELS = new Map([
+  ["name", "Name"],
+  ["for", "Expires after"],
+  ["only", "Use it for"],
+  ["buckets", "Buckets"],
+  ["right", "Permissions"],
+]);
 
 /** What the form for a new access key offers. */
 export interface KeyChoices {
@@ -60,7 +69,7 @@ function creationForm(fields: URLSearchParams, problem: string | undefined, perm
   const secret = fields.get("key_secret");
   const secretHints = html`placeholder="leave empty to generate one" autocomplete="new-password"`;
   const secretField = html`<input type="password" name="key_secret" value="${secret}" ${secretHints} ${about(/secret/)}>`;
-  return html`<form action="${pathTo("keys")}" method="post">${problemNotice(problem)}<div class="topic"><div class="stack">
+  return html`<form action="${pathTo("keys")}" method="post">${problemNotice(withLabel(problem))}<div class="topic"><div class="stack">
 ${input("Name", "name", fields, html`maxlength="64" required ${about(/^name:|another name/)}`)}
 <label>Secret key ${secretField}</label>
 ${input("Expires after", "for", fields, html`placeholder="never, or a time such as 90d" ${about(/^for:/)}`)}
@@ -68,9 +77,18 @@ ${input("Expires after", "for", fields, html`placeholder="never, or a time such 
 <button class="primary" name="step" value="review">Review access…</button></form>`;
 }
 
-/** Shows what a new access key will be able to do, and sends its form again. */
-export function reviewPage(fields: URLSearchParams, access: Html): Html {
+/** Errors begin with the name that a field has for programs. */
+function withLabel(problem: string | undefined): string | undefined {
+  return problem?.replace(/^\w+(?=:)/, (field) => FIELD_LABELS.get(field) ?? field);
+}
+
+/**
+ * Shows what a new access key will be able to do, and sends its form again. The key gets the `generated` secret, unless
+ * one was entered.
+ */
+export function reviewPage(fields: URLSearchParams, access: Html, generated: string): Html {
+  const hidden = hiddenFields([...fields, ["generated_secret", generated]]);
   return html`<section><h2>What ${fields.get("name")} will be able to do</h2>${access}
-<form action="${pathTo("keys")}" method="post">${hiddenFields(fields)}
+<form action="${pathTo("keys")}" method="post">${hidden}${actionField()}
 <p><button class="primary">Create access key</button> <button name="step" value="edit">Edit</button></p></form></section>`;
 }

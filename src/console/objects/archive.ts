@@ -117,7 +117,9 @@ async function namesIn(
   };
   for (const name of chosen.files) {
     access.admit(req, caller, { action: "s3:GetObject", bucket, scope: prefix + name });
-    add(await objects.find(bucket, prefix + name));
+    const object = await objects.find(bucket, prefix + name).catch(ignoring("NOT_FOUND"));
+    if (!object) throw new CaskError("NOT_FOUND", `${bucket}/${prefix}${name} no longer exists: load the folder again`);
+    add(object);
     await turn();
     signal.throwIfAborted();
   }

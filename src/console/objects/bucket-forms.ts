@@ -1,11 +1,11 @@
 import { withConditions } from "../../access/caller.ts";
 import { EffectiveAccess } from "../../access/effective-access.ts";
 import { SETTINGS_ACTIONS, type SettingsTopic, topicNamed } from "../../access/settings-actions.ts";
-import { type BucketSettings, blocksPolicies, blocksPublicAcls } from "../../buckets/settings.ts";
+import { checkHistory } from "../../buckets/bucket-requests.ts";
+import { type BucketSettings, blocksPolicies, blocksPublicAcls, ignoresPublicAcls } from "../../buckets/settings.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
-import { CaskError, ignoring, messageOf } from "../../core/errors.ts";
-import { parseForm } from "../../core/text.ts";
-import { readBody } from "../../http/transfer/read-body.ts";
+import { CaskError, ignoring } from "../../core/errors.ts";
+import { html } from "../../http/html.ts";
 import { assertKnown, STATUS_OF_CODE, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { settingsOfPolicy } from "../../iam/policy/bucket-policy.ts";
 import { withMeaningOf } from "../../iam/policy/minio.ts";
@@ -19,52 +19,72 @@ import { defaultEncryptionIn } from "../buckets/encryption-settings.ts";
 import { lifecycleIn, objectLockIn, versioningIn } from "../buckets/history-fields.ts";
 import { notificationsIn } from "../buckets/notification-settings.ts";
 import { changesIn } from "../buckets/settings-fields.ts";
-import { settingsPage } from "../buckets/settings-page.ts";
+import { missingBucketPage, settingsPage } from "../buckets/settings-page.ts";
 import type { SettingsPage } from "../buckets/settings-section.ts";
-import { confirmationPage, correctable } from "../controls.ts";
+import { shownSettings } from "../buckets/shown-settings.ts";
+import { confirmationPage, correctable, NeedsConfirmation } from "../controls.ts";
 import { redirect, sendPage } from "../routes.ts";
+import { OutdatedForm, SentForm } from "../sent-form.ts";
 import { confirmationOf, DELETING_POLICY, requestedConfirmation } from "./confirmations.ts";
 
 const PRIVATE = { acl: "private", policy: null, publicPrefixes: [] } as const;
 
-/** `POST /files/`. A bucket that exists is only opened. */
+/** `POST /files/`. For a program, a bucket that exists is no error. */
 export async function createBucket({ context, req, res }: ObjectExchange): Promise<void> {
   context.access.check(req, { action: "s3:CreateBucket", bucket: null }); // `/files//` has the route of an object
-  const fields = parseForm(await readBody(req, context));
+  const form = await SentForm.read(context, req);
+  const { fields } = form;
   assertKnown("field", fields.keys(), ["bucket"]);
   const bucket = fields.get("bucket") ?? "";
   try {
     checkBucket(bucket);
+    context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
+    await form.once(async () => {
+      const isNew = await context.objects.bucketRequests.create(bucket, PRIVATE);
+      if (!isNew && form.isFromPage) throw new OutdatedForm(`the bucket ${bucket} exists already: choose another name`);
+    });
   } catch (error) {
     if (!wantsPage(req)) throw error;
-    res.statusCode = STATUS_OF_CODE.BAD_REQUEST;
-    const body = bucketForm({ fields, problem: messageOf(error) });
-    return sendPage(context, res, { path: pathTo("buckets"), title: "Create bucket", body });
+    const { status, problem } = correctable(error);
+    res.statusCode = status;
+    return sendPage(context, res, {
+      path: pathTo("buckets"),
+      title: "Create bucket",
+      body: bucketForm({ fields, problem }),
+    });
   }
-  context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
-  await context.objects.bucketRequests.create(bucket, PRIVATE);
   redirect(res, pathTo("bucket", bucket));
 }
 
 /**
- * `POST /files/<bucket>/?create`, for programs. Like CreateBucket of S3, it needs only an access key for this bucket.
+ * `POST /files/<bucket>/?create`. Like CreateBucket of S3, it needs only an access key for this bucket.
  */
 export async function makeBucket({ context, req, res }: ObjectExchange, bucket: string, query: URLSearchParams) {
   context.access.check(req, { action: "s3:CreateBucket", bucket, isWhole: true });
   assertKnown("parameter", query.keys(), ["create"]);
   const created = await context.objects.bucketRequests.create(bucket, PRIVATE);
-  sendJson(res, created ? 201 : 200, { bucket, created });
+  if (wantsPage(req)) redirect(res, `${pathTo("bucket", bucket)}?settings`);
+  else sendJson(res, created ? 201 : 200, { bucket, created });
 }
 
 /** `POST /files/<bucket>/?delete` */
 export async function deleteBucket({ context, req, res }: ObjectExchange, bucket: string): Promise<void> {
   context.access.check(req, { action: "s3:DeleteBucket", bucket });
-  const { files } = await context.objects.history.list(bucket, { limit: 1 });
-  if (files.length > 0)
-    throw new CaskError("PRECONDITION_FAILED", `${bucket} has objects or versions: delete them first`);
-  const readers = context.access.history.readersOf(bucket);
-  const removal = context.objects.bucketRequests.remove(bucket, readers, () => context.multipart.abortAll(bucket));
-  await removal.catch(ignoring("NOT_FOUND")); // this route also succeeds for a bucket that is gone already
+  const { bucketRequests, history } = context.objects;
+  const form = await SentForm.read(context, req);
+  await form.once(async () => {
+    const { files } = await history.list(bucket, { limit: 1 });
+    if (files.length > 0)
+      throw new CaskError("PRECONDITION_FAILED", `${bucket} has objects or versions: delete them first`);
+    const present = shownSettings("delete-bucket", await bucketRequests.settings(bucket));
+    if (form.isOutdated(present) && (await bucketRequests.exists(bucket)))
+      throw new OutdatedForm(
+        `another bucket has got the name ${bucket} since the page was loaded, and was not deleted`,
+      );
+    const readers = context.access.history.readersOf(bucket);
+    const removal = bucketRequests.remove(bucket, readers, () => context.multipart.abortAll(bucket));
+    await removal.catch(ignoring("NOT_FOUND")); // this route also succeeds for a bucket that is gone already
+  });
   redirect(res, pathTo("buckets"));
 }
 
@@ -81,6 +101,12 @@ export async function showSettings(
   );
   const without = mayConfigure ? "bucket" : "everybody";
   access.check(req, { action: "s3:GetBucketPolicy", bucket, without });
+  const page = { path: pathTo("buckets"), title: `Settings of ${bucket}` };
+  if (!(await objects.bucketRequests.existsNow(bucket))) {
+    res.statusCode = STATUS_OF_CODE.NOT_FOUND;
+    const mayCreate = access.may(caller, { action: "s3:CreateBucket", bucket, isWhole: true });
+    return sendPage(context, res, { ...page, body: missingBucketPage(bucket, mayCreate) });
+  }
   const isForAnonymous = access.anonymousKey && (access.anonymousKey.buckets?.includes(bucket) ?? true);
   const openedByKey = isForAnonymous ? "anonymous key" : null;
   const body = settingsPage({
@@ -98,53 +124,68 @@ export async function showSettings(
     hasEncryptedDisks: context.hasEncryptedDisks,
     ...outcome,
   });
-  sendPage(context, res, { path: pathTo("buckets"), title: `Settings of ${bucket}`, body, hasHeading: true });
+  sendPage(context, res, { ...page, body, hasHeading: true });
 }
 
 /** `POST /files/<bucket>/?settings=<topic>` */
 export async function saveSettings(exchange: ObjectExchange, bucket: string, named: string | null): Promise<void> {
   const { context, req, res } = exchange;
-  const { access, objects, clock } = context;
+  const { access, objects } = context;
   const topic = topicNamed(named);
   for (const action of SETTINGS_ACTIONS[topic ?? "access"]) access.check(req, { action, bucket });
   if (!topic)
     throw new CaskError("BAD_REQUEST", `settings: expected one of ${Object.keys(SETTINGS_ACTIONS).join(", ")}`);
-  if (topic === "delete-policy" && !(await objects.bucketRequests.list()).includes(bucket))
-    throw new CaskError("NOT_FOUND", `the bucket ${bucket} does not exist`);
+  await objects.bucketRequests.assertExists(bucket);
   const path = `${pathTo("bucket", bucket)}?settings`;
   const section = topic === "delete-policy" ? "policy" : topic;
-  const fields = parseForm(await readBody(req, context));
+  const form = await SentForm.read(context, req);
+  try {
+    await form.once(() => applyForm(exchange, bucket, topic, form));
+    redirect(res, `${path}&saved=${section}#${section}`);
+  } catch (error) {
+    if (error instanceof NeedsConfirmation) {
+      res.statusCode = 409;
+      return sendPage(context, res, confirmationPage(error.question, form, `${path}=${topic}`, `${path}#${section}`));
+    }
+    const { status, ...rejection } = correctable(error);
+    res.statusCode = status;
+    await showSettings(exchange, bucket, { refused: { topic, fields: form.fields, ...rejection } });
+  }
+}
+
+async function applyForm(exchange: ObjectExchange, bucket: string, topic: SettingsTopic, form: SentForm) {
+  const { context, req } = exchange;
+  const { access, objects } = context;
+  const { fields } = form;
   const isConfirmed = fields.has("confirmed", "yes");
   const isAsking = fields.has("confirmed", "no");
   fields.delete("confirmed");
-  try {
-    const former = await objects.bucketRequests.settings(bucket);
-    const buildsOnFormer = section !== "policy";
-    if (buildsOnFormer) objects.buckets.assertIntact(bucket);
-    const changes = await changesBy(context, { topic, fields }, bucket, former);
-    if (changes.acl)
-      access.admit(req, withConditions(access.callerOf(req), { acl: changes.acl }), {
-        action: "s3:PutBucketAcl",
-        bucket,
-      });
-    const findConfirmation = async () => {
-      if (topic === "delete-policy") return DELETING_POLICY;
-      const requested = isAsking ? requestedConfirmation(bucket, former, changes) : null;
-      return requested ?? confirmationOf(exchange, bucket, former, changes);
-    };
-    const question = isConfirmed ? null : await findConfirmation();
-    if (question) {
-      res.statusCode = 409;
-      return sendPage(context, res, confirmationPage(question, fields, `${path}=${topic}`, `${path}#${section}`));
-    }
-    const created = (await objects.bucketRequests.list()).includes(bucket) ? {} : { createdMs: clock.wallMs() };
-    await objects.bucketRequests.set(bucket, { ...created, ...changes }, buildsOnFormer ? { basedOn: former } : {});
-    redirect(res, `${path}&saved=${section}#${section}`);
-  } catch (error) {
-    const { status, problem } = correctable(error);
-    res.statusCode = status;
-    await showSettings(exchange, bucket, { refused: { topic, fields, problem } });
+
+  const former = await objects.bucketRequests.settings(bucket);
+  form.assertShown(shownSettings(topic, former), "this setting");
+  // A new policy is how a damaged one is repaired.
+  const replacesPolicy = topic === "policy" || topic === "delete-policy";
+  if (!replacesPolicy) objects.buckets.assertIntact(bucket);
+  const changes = await changesBy(context, { topic, fields }, bucket, former);
+  if (changes.acl) {
+    const caller = withConditions(access.callerOf(req), { acl: changes.acl });
+    access.admit(req, caller, { action: "s3:PutBucketAcl", bucket });
   }
+
+  checkHistory(bucket, former, changes); // nobody is asked to confirm what will be refused
+
+  const findConfirmation = async () => {
+    if (topic === "delete-policy") return DELETING_POLICY;
+    const requested = isAsking ? requestedConfirmation(bucket, former, changes) : null;
+    const needed = await confirmationOf(exchange, bucket, former, changes);
+    return requested && needed
+      ? { ...needed, warning: html`${requested.warning} ${needed.warning}` }
+      : (requested ?? needed);
+  };
+  const question = isConfirmed ? null : await findConfirmation();
+  if (question) throw new NeedsConfirmation(question);
+  const buildsOnFormer = form.isFromPage || !replacesPolicy;
+  await objects.bucketRequests.set(bucket, changes, { mustExist: true, ...(buildsOnFormer && { basedOn: former }) });
 }
 
 async function changesBy(
@@ -171,7 +212,7 @@ async function changesBy(
     case "notifications":
       return notificationsIn(context, bucket, fields, former);
     default: {
-      const changes = changesIn(topic, fields, bucket);
+      const changes = changesIn(topic, fields, bucket, former);
       checkUnblocked(changes, former);
       checkOwnership(changes.ownership, former.acl);
       return { ...changes, ...keptDenials(changes, former, bucket) };
@@ -182,6 +223,11 @@ async function changesBy(
 function checkUnblocked({ acl, policy }: Partial<BucketSettings>, now: BucketSettings): void {
   const why = (acl === "public-read" && blocksPublicAcls(now)) || (policy && blocksPolicies(now));
   if (why) throw new CaskError("BAD_REQUEST", why);
+  // What the block only ignores would be stored unseen, and would become public when the block is lifted.
+  const isIgnored =
+    (acl === "public-read" && ignoresPublicAcls(now)) || (policy && now.publicAccessBlock?.RestrictPublicBuckets);
+  if (isIgnored)
+    throw new CaskError("BAD_REQUEST", "“Block public access” keeps the bucket private: turn that off first");
 }
 
 /** The form says only what is public. It must not remove a Deny, which it does not show. */

@@ -33,6 +33,8 @@ export function requestedConfirmation(
       warning: `Versioning of ${bucket} can be suspended later, but not removed. Noncurrent versions take space until they are deleted.`,
       button: "Enable versioning",
     };
+  const added = changes.lifecycle?.rules.find(({ id }) => !former.lifecycle?.rules.some((each) => each.id === id));
+  if (added?.prefix && !added.prefix.endsWith("/")) return widePrefix(added.prefix);
   const hasAllow = statementsIn(former.policy).length > denialsIn(former.policy).length;
   const isPreset = former.publicPrefixes.length > 0 && !former.publicLists?.length;
   if (!changes.acl || !hasAllow || isPreset) return null;
@@ -40,6 +42,14 @@ export function requestedConfirmation(
     title: "Replace the bucket policy?",
     warning: `This replaces all Allow statements in the policy of ${bucket}, with their conditions. Their text can't be restored.`,
     button: "Replace policy",
+  };
+}
+
+function widePrefix(prefix: string): Confirmation {
+  return {
+    title: "Add a rule for more than a folder?",
+    warning: `The prefix ${prefix} has no slash at its end, so the rule also deletes in folders such as ${prefix}-other/.`,
+    button: "Add the rule",
   };
 }
 

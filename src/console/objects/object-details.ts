@@ -1,40 +1,37 @@
-import { copyAs } from "../../access/add-only.ts";
 import { type Caller, withConditions } from "../../access/caller.ts";
-import { mayPublish, tagsForCopy } from "../../access/copies.ts";
 import { EffectiveAccess } from "../../access/effective-access.ts";
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { blocksPublicAcls, ignoresPublicAcls } from "../../buckets/settings.ts";
-import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, hasCode, ignoring, messageOf } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
-import { parseForm } from "../../core/text.ts";
-import { readBody } from "../../http/transfer/read-body.ts";
 import { assertKnown, STATUS_OF_CODE } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { OBJECT_TAGS_MAX_COUNT } from "../../http/transfer/tag-rules.ts";
 import type { Action } from "../../iam/policy/actions.ts";
 import type { Question } from "../../iam/policy/evaluate.ts";
-import { checkObjectKey, onlyKey } from "../../metadata/object-key.ts";
-import { etagOf } from "../../metadata/object-version.ts";
+import { onlyKey } from "../../metadata/object-key.ts";
+import type { ObjectVersion } from "../../metadata/object-version.ts";
+import { noSuchObject } from "../../objects/lookup.ts";
 import type { ObjectLocation } from "../../peer/metadata-protocol.ts";
 import { pathTo } from "../../protocol/routes.ts";
-import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
-import { checkExpiring } from "../../serving/authorize.ts";
+import { noteForAudit } from "../../serving/audit/audit.ts";
 import { findReplicas } from "../../serving/blobs.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
-import { isCopiedWhole, restoreEarlier, restoreInParts } from "../../serving/earlier-files.ts";
 import { tagsOf } from "../../serving/rules/tags.ts";
+import { type DetailsPage, deletedPage, detailsPage } from "../buckets/details-page.ts";
+import { detailsPath, type ObjectHistory } from "../buckets/history-page.ts";
 import {
-  type DetailsPage,
-  deletedPage,
-  detailsPage,
   OBJECT_ACTIONS,
   type ObjectAction,
-} from "../buckets/details-page.ts";
-import { detailsPath, type ObjectHistory, VERSION_ACTIONS, type VersionAction } from "../buckets/history-page.ts";
-import { confirmationPage, correctable, tagFields } from "../controls.ts";
+  shownObject,
+  VERSION_ACTIONS,
+  type VersionAction,
+} from "../buckets/object-actions.ts";
+import { checkTagRows, confirmationPage, correctable, NeedsConfirmation, tagFields } from "../controls.ts";
 import { redirect, sendPage } from "../routes.ts";
-import { changeVersion } from "./version-forms.ts";
+import { SentForm } from "../sent-form.ts";
+import { copyObject, destinationIn } from "./copy-form.ts";
+import { changeVersion, restoreVersion } from "./version-forms.ts";
 
 /** Limits the parts whose replicas are shown, because each needs a request to all nodes. */
 const PARTS_MAX_COUNT = 5;
@@ -64,7 +61,8 @@ export async function answerDetails(exchange: ObjectExchange, bucket: string, qu
   assertKnown("parameter", query.keys(), ["details", "done"]);
   if (req.method !== "POST")
     return show(exchange, location, { done: OBJECT_ACTIONS.find((each) => each === query.get("done")) });
-  const fields = parseForm(await readBody(req, context));
+  const form = await SentForm.read(context, req);
+  const { fields } = form;
   assertKnown("field", fields.keys(), [
     "action",
     "bucket",
@@ -83,24 +81,58 @@ export async function answerDetails(exchange: ObjectExchange, bucket: string, qu
   if (isVersionAction(action)) noteForAudit(req, { version: fields.get("version") ?? undefined });
   noteForAudit(req, { operation: action, verdict: { ...asked, ...context.access.decide(caller, asked), caller } });
   context.access.admit(req, caller, asked);
-  const isCopy = action === "copy" || action === "move";
-  const to = isCopy ? { bucket: fields.get("bucket") ?? "", name: fields.get("name") ?? "" } : location;
   try {
-    if (isVersionAction(action)) {
-      const question = await changeVersion(exchange, location, action, fields);
-      if (question) {
-        res.statusCode = 409;
-        return sendPage(context, res, confirmationPage(question, fields, detailsPath(location), detailsPath(location)));
-      }
-    } else if (action === "restore") await restoreEarlier(exchange, location, fields.get("version") ?? "");
-    else if (action === "tags") await setTags(exchange, location, tagFields(fields));
-    else if (isCopy) await copy(exchange, location, to, action === "move");
-    else await setAccess(exchange, location, action === "public");
+    const isCopy = action === "copy" || action === "move";
+    const to = isCopy ? destinationIn(fields, location) : location;
+    await form.once(() => carryOut(exchange, { action, form, location, to }));
     redirect(res, `${detailsPath(to)}&done=${action}`);
   } catch (error) {
-    const { status, problem } = correctable(error);
+    if (error instanceof NeedsConfirmation) {
+      res.statusCode = 409;
+      const path = detailsPath(location);
+      return sendPage(context, res, confirmationPage(error.question, form, path, path));
+    }
+    const { status, ...rejection } = correctable(error);
     res.statusCode = status;
-    await show(exchange, location, { refused: { fields, problem } });
+    await show(exchange, location, { refused: { fields, ...rejection } });
+  }
+}
+
+interface ObjectForm {
+  readonly action: ObjectAction;
+  readonly form: SentForm;
+  readonly location: ObjectLocation;
+  /** Where the object is afterwards. */
+  readonly to: ObjectLocation;
+}
+
+async function carryOut(exchange: ObjectExchange, { action, form, location, to }: ObjectForm): Promise<void> {
+  const { objects } = exchange.context;
+  const { fields } = form;
+  const findAsShown = async () => {
+    const current = (await objects.findLatest(location.bucket, location.name).catch(ignoring("NOT_FOUND"))) ?? null;
+    form.assertShown(shownObject(action, current), "the object");
+    return current;
+  };
+  const findExisting = async () => {
+    const current = await findAsShown();
+    if (!current) throw noSuchObject(location.bucket);
+    return current;
+  };
+
+  if (isVersionAction(action)) {
+    await findAsShown();
+    const question = await changeVersion(exchange, location, action, fields);
+    if (question) throw new NeedsConfirmation(question);
+  } else if (action === "restore") {
+    await restoreVersion(exchange, location, await findAsShown(), form);
+  } else if (action === "tags") {
+    await setTags(exchange, findExisting, fields);
+  } else if (action === "copy" || action === "move") {
+    await copyObject(exchange, await findExisting(), to, { isMove: action === "move", needsBucket: form.isFromPage });
+  } else {
+    if (action === "public") await checkPublishable(exchange, location.bucket);
+    await objects.setAttributes(findExisting, { acl: aclSetBy(action) });
   }
 }
 
@@ -135,12 +167,14 @@ async function show(
     : { versions: [], hasMore: false };
   const offers = (form: ObjectAction) => {
     if (isVersionAction(form) && !objects.buckets.hasVersioning(bucket)) return false;
+    if (form === "tags" && !may("s3:GetObjectTagging")) return false; // it would replace tags that it can't show
     const request = questionOfForm(caller, { bucket, name }, form);
     return access.may(request.caller, request.asked);
   };
   const page = { path: pathTo("buckets"), title: `${bucket}/${name}`, hasHeading: true };
   const object = await objects.findLatest(bucket, name).catch((error: unknown) => {
-    if (hasCode(error, "NOT_FOUND") && (history.versions.length > 0 || outcome.done)) return null;
+    if (hasCode(error, "NOT_FOUND") && (history.versions.length > 0 || outcome.done || outcome.refused?.isOutdated))
+      return null;
     throw error;
   });
   if (!object) {
@@ -183,75 +217,18 @@ async function historyOf(
   return { versions: versions.slice(0, VERSIONS_MAX_COUNT), hasMore: versions.length > VERSIONS_MAX_COUNT };
 }
 
-async function setAccess(
-  { context: { objects } }: ObjectExchange,
-  { bucket, name }: ObjectLocation,
-  isPublic: boolean,
-) {
+async function checkPublishable({ context: { objects } }: ObjectExchange, bucket: string): Promise<void> {
   const settings = await objects.bucketRequests.settings(bucket);
   const why = blocksPublicAcls(settings) ?? (ignoresPublicAcls(settings) && "the bucket ignores public ACLs");
-  if (isPublic && why) throw new CaskError("BAD_REQUEST", why);
-  await objects.setAttributes(() => objects.find(bucket, name), { acl: isPublic ? "public-read" : "private" });
+  if (why) throw new CaskError("BAD_REQUEST", why);
 }
 
-async function setTags(
-  { context: { objects } }: ObjectExchange,
-  { bucket, name }: ObjectLocation,
-  pairs: [string, string][],
-) {
-  await objects.setAttributes(() => objects.find(bucket, name), {
-    tags: pairs.length > 0 ? tagsOf(pairs, OBJECT_TAGS_MAX_COUNT) : undefined,
-  });
-}
-
-/** A move is a copy, and then a deletion if the object still has the copied content. */
-async function copy(
-  { context, req, res }: ObjectExchange,
-  from: ObjectLocation,
-  to: ObjectLocation,
-  isMove: boolean,
-): Promise<void> {
-  const { access, objects } = context;
-  const caller = access.callerOf(req);
-  const signal = closeSignal(res);
-  checkBucket(to.bucket);
-  checkObjectKey(to.name);
-  await access.prepare(to.bucket);
-  if (!access.may(caller, { action: "s3:PutObject", bucket: to.bucket, scope: to.name, isNew: true })) {
-    throw new CaskError("FORBIDDEN", `your access key may not add ${to.bucket}/${to.name}`);
-  }
-  const source = await objects.findLatest(from.bucket, from.name);
-  const exists = () => new CaskError("PRECONDITION_FAILED", `${to.bucket}/${to.name} exists: choose another name`);
-  if (await objects.findLatest(to.bucket, to.name).catch(ignoring("NOT_FOUND"))) throw exists();
-  const settings = await objects.bucketRequests.settings(from.bucket);
-  const staysPublic =
-    isMove && mayPublish(access, caller, to) && to.bucket === from.bucket && blocksPublicAcls(settings) === null;
-  const acl = source.details.acl === "private" || staysPublic ? source.details.acl : undefined;
-  const expiresMs = objects.ownExpiryMs(source);
-  if (expiresMs !== null) checkExpiring({ context, req }, to);
-  access.check(req, { action: "s3:PutObject", bucket: to.bucket, scope: to.name, isNew: true }); // it may create the bucket
-  const object = { ...to, expected: "absent", uploader: caller.key?.name };
-  const version = {
-    ...source,
-    ...to,
-    expiresMs,
-    details: { ...source.details, acl, tags: tagsForCopy(access, caller, source, to) },
-  };
-  const store = async () =>
-    isCopiedWhole(context, source)
-      ? objects.copy(version, object, signal)
-      : { version: await restoreInParts(context, version, signal, object), isNew: true };
-  await copyAs({ context, ...caller, signal }, source, { ...to, expected: "absent" }, store).catch((error: unknown) => {
-    throw hasCode(error, "PRECONDITION_FAILED") ? exists() : error;
-  });
-  const asked = { action: "s3:PutObject", bucket: to.bucket, scope: to.name, isNew: true } as const;
-  const verdict = { ...asked, ...access.decide(caller, asked), caller };
-  auditItem(req, { ...to, verdict, source: `${from.bucket}/${from.name}`, status: 201 });
-  if (!isMove) return;
-  await objects.remove(from.bucket, from.name, etagOf(source), object.uploader).catch((error: unknown) => {
-    if (!(error instanceof CaskError)) throw error;
-    throw new CaskError(error.code, `the copy exists, but the original may still be there: ${error.message}`, error);
-  });
+async function setTags({ context }: ObjectExchange, find: () => Promise<ObjectVersion>, fields: URLSearchParams) {
+  const { details } = await find();
+  checkTagRows(fields, Object.keys(details.tags ?? {}).length);
+  const pairs = tagFields(fields);
+  const tags = pairs.length > 0 ? tagsOf(pairs, OBJECT_TAGS_MAX_COUNT) : undefined;
+  await context.objects.setAttributes(find, { tags });
 }
 
 function aclSetBy(form: ObjectAction): "public-read" | "private" | undefined {

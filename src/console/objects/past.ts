@@ -59,6 +59,7 @@ export async function showPast({ context, req, res }: ObjectExchange, bucket: st
     ...{ bucket, folder, atMs, isPresent, problem, keptSinceMs: objects.history.keptSinceMs(bucket) },
     ...merged(await visible.list(all, { ...part, budget }), changes as Listing<ChangedObject>),
     moments: moments ?? [],
+    isMissing: !(await objects.bucketRequests.exists(bucket)),
     mayWrite: access.may(caller, { action: "s3:PutObject", bucket, scope: folder }),
     hasSettings: access.may(caller, { action: "s3:GetBucketPolicy", bucket }),
   });

@@ -1,12 +1,16 @@
+import { restorable } from "../../access/copies.ts";
+import { EffectiveAccess } from "../../access/effective-access.ts";
 import { CaskError } from "../../core/errors.ts";
 import { formatSeconds } from "../../core/format.ts";
 import { html } from "../../http/html.ts";
-import { isDeleteMarker, lockOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
+import { etagOf, isDeleteMarker, lockOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
 import type { VersionChange } from "../../peer/replication-protocol.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
+import { checkRestoring, restoreEarlier } from "../../serving/earlier-files.ts";
 import { checkLockable, retentionOf } from "../../serving/rules/object-lock.ts";
-import type { VersionAction } from "../buckets/history-page.ts";
-import { type Confirmation, choice } from "../controls.ts";
+import type { VersionAction } from "../buckets/object-actions.ts";
+import { type Confirmation, choice, NeedsConfirmation } from "../controls.ts";
+import type { SentForm } from "../sent-form.ts";
 import { time } from "../time.ts";
 import { RETENTION_WARNINGS } from "./confirmations.ts";
 
@@ -35,10 +39,12 @@ export async function changeVersion(
   const what = `the ${isDeleteMarker(version) ? "delete marker" : "version"} ${versionIdOf(version)} of ${bucket}/${name}`;
   if (action === "delete-version") {
     if (isConfirmed) return change({ kind: "destroy", mayBypass });
-    const kept = isDeleteMarker(version)
-      ? ""
-      : ` Its data is removed after ${formatSeconds(objects.history.keepMs(bucket) / 1_000)}.`;
-    const warning = `This deletes ${what}, which can't be undone.${kept} If it is the latest version, the one before it becomes current.`;
+    const keepMs = isDeleteMarker(version) ? 0 : objects.history.keepMs(bucket);
+    const kept =
+      keepMs > 0
+        ? ` Its content can be restored here as a new version for up to ${formatSeconds(keepMs / 1_000)}.`
+        : "";
+    const warning = `This deletes ${what}.${kept} If it is the latest version, the one before it becomes current.`;
     return { title: "Delete this version?", warning, button: "Delete version", more };
   }
   // Browsers omit zero seconds.
@@ -49,4 +55,31 @@ export async function changeVersion(
     ? html`This retains ${what} until ${time(retention.untilMs)}. ${RETENTION_WARNINGS[retention.mode]}`
     : `This removes the retention from ${what}.`;
   return { title: "Change the retention?", warning, button: "Save retention", more };
+}
+
+/** Stores an earlier version again, but asks first if that would publish the object or bring back its bucket. */
+export async function restoreVersion(
+  exchange: ObjectExchange,
+  location: Pick<ObjectVersion, "bucket" | "name">,
+  current: ObjectVersion | null,
+  form: SentForm,
+): Promise<void> {
+  const { access, objects } = exchange.context;
+  const { bucket, name } = location;
+  const id = form.fields.get("version") ?? "";
+  checkRestoring(exchange, location);
+  const kept = restorable(access, access.callerOf(exchange.req), await objects.history.findKept({ bucket, name, id }));
+  const anonymous = new EffectiveAccess(access, bucket);
+  const hasPublicAcl = objects.buckets.allowedAcl(bucket, kept.details.acl) === "public-read";
+  const publishes =
+    hasPublicAcl && anonymous.ofObject(name, "public-read") !== anonymous.ofObject(name, current?.details.acl);
+  const createsBucket = form.isFromPage && !(await objects.bucketRequests.exists(bucket));
+  if ((publishes || createsBucket) && !form.fields.has("confirmed", "yes")) {
+    const warning = html`${createsBucket && `The bucket ${bucket} has been deleted, and restoring this version creates it again.`}
+${publishes && `That version of ${bucket}/${name} has the ACL public-read. If you restore it, anyone can read it without an access key.`}`;
+    const title = publishes ? "Make the object public?" : "Create the bucket again?";
+    throw new NeedsConfirmation({ title, warning, button: publishes ? "Restore and make public" : "Restore" });
+  }
+  const shownEtag = current ? etagOf(current) : "absent";
+  await restoreEarlier(exchange, location, id, form.isFromPage ? shownEtag : undefined);
 }

@@ -87,6 +87,16 @@ function memberJson({ clock }: StatusContext, { nodeInfo: a, state, stateSinceMs
   };
 }
 
+/** Whether a member has left in order to stay away. It has been draining, so nobody waits for it. */
+export function hasRetired({ state, draining }: MemberStatus): boolean {
+  return state === "left" && draining;
+}
+
+/** Whether a member was shut down in good order, and is expected back. */
+export function isStopped({ state, draining }: MemberStatus): boolean {
+  return state === "left" && !draining;
+}
+
 /** Whether this node is still fetching metadata, and so may know only some objects, buckets and backups. */
 export function isFetchingMetadata({ names, members }: Status): boolean {
   return (!names.complete || names.catching_up !== undefined) && members.length > 0;

@@ -21,11 +21,11 @@ test.each<[SimpleTopic, string, object]>([
   ["access", "public=all", { acl: "public-read", publicPrefixes: [], policy: null }],
   [
     "access",
-    "public=some&prefixes=a%0Ab",
+    "public=some&prefixes=a/%0Ab/",
     {
       acl: "private",
-      publicPrefixes: ["a", "b"],
-      policy: expect.stringContaining('["arn:aws:s3:::docs/a*","arn:aws:s3:::docs/b*"]'),
+      publicPrefixes: ["a/", "b/"],
+      policy: expect.stringContaining('["arn:aws:s3:::docs/a/*","arn:aws:s3:::docs/b/*"]'),
     },
   ],
   [
@@ -82,7 +82,7 @@ test("a bucket has at most 100 rules, and a policy of 20 KiB", () => {
     changes("cors", Array.from({ length: count }, (_, i) => `origins=*&methods${i}=GET`).join("&"));
   expect(rules(100)).toHaveProperty("cors.length", 100);
   expect(rules(101)).toBe("BAD_REQUEST");
-  const access = (length: number) => changes("access", `public=some&prefixes=${"a".repeat(length)}`);
+  const access = (length: number) => changes("access", `public=some&prefixes=${"a".repeat(length)}/`);
   const longest = 20_481 - (access(1) as { policy: string }).policy.length;
   expect(access(longest)).toHaveProperty("policy.length", 20_480);
   expect(access(longest + 1)).toBe("BAD_REQUEST");

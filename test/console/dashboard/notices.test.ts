@@ -463,6 +463,11 @@ test.each<[string, Said, number]>([
     { failed_uploads: { failed_in_a_row: 1, last_error: "", seconds_ago: 3_600 } },
     1,
   ],
+  [
+    "an upload that failed in an outage that has ended",
+    { failed_uploads: { failed_in_a_row: 1, last_error: "", seconds_ago: 9, during_outage: true } },
+    0,
+  ],
   ["an earlier one", { failed_uploads: { failed_in_a_row: 1, last_error: "", seconds_ago: 3_601 } }, 0],
   [
     "the drives of a single server, whose zone is its host name",
@@ -472,7 +477,12 @@ test.each<[string, Said, number]>([
     },
     0,
   ],
-  ["a zone for each replica", { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left" })] }, 0],
+  [
+    "a zone for each replica",
+    { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left", draining: true })] },
+    0,
+  ],
+  ["a stopped member", { members: [member({}), member({}), member({ state: "left" })] }, 1],
   [
     "a suspect member without a zone",
     { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "suspect" })] },

@@ -366,13 +366,17 @@ it.each([
 it("the forms create and delete an empty bucket, and lead to the next page", async () => {
   const post = async (path: string, body = "") => (await ask("POST", path, { body })).headers.get("location");
   const exists = async () => (await page("")).match(/>fresh<.*?"Objects">(\d+).*?"Size">([^<]*)/s)?.slice(1);
-  expect(await page("fresh/?settings")).toContain("has 0 bytes in 0 objects");
+  expect(await page("fresh/?settings")).toContain("The bucket fresh does not exist.");
   expect(await post("", "bucket=fresh&other=1")).toBeNull();
   expect(await exists()).toBeUndefined();
   expect(await post("", "bucket=fresh")).toBe("/files/fresh/");
   expect(await exists()).toEqual(["0", "0 bytes"]);
   expect(await post("fresh/?delete")).toBe("/files/");
   expect(await exists()).toBeUndefined();
+  expect(await post("fresh/?settings=expiry")).toBeNull();
+  expect(await exists()).toBeUndefined();
+  await post("", "bucket=fresh");
+  expect(await page("fresh/?settings")).toContain("has 0 bytes in 0 objects");
   expect(await post("fresh/?settings=expiry")).toBe("/files/fresh/?settings&saved=expiry#expiry");
   expect(await exists()).toEqual(["0", "0 bytes"]);
   await store("fresh", { a: "12" });

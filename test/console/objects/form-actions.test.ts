@@ -120,7 +120,8 @@ test.each([
   ["cache", "max=0&max_unit=GiB", "max"],
   ["cors", "origins=https://a.example&methods0=GET&origins=a.example&methods1=GET", "origins"],
 ])("the rejected %s form marks the faulty field", async (topic, fields, name) => {
-  const { body } = await post(BOSS, `settings=${topic}`, fields);
+  const bucket = topic === "cache" ? "docs" : "vault"; // one with versioning has no form for a cache
+  const { body } = await node.http(BOSS, `POST /files/${bucket}/?settings=${topic}`, fields, FORM);
   expect([...body.matchAll(/name="(\w+)"[^>]*aria-invalid/g)].map(([, each]) => each)).toEqual([name]);
 });
 

@@ -81,6 +81,8 @@ async function open(user: string, width: number, path: string): Promise<void> {
 
     test("sets the policy, public access block, ownership, encryption, notifications and tags", async () => {
       await open(user, width, `/files/${bucket}/?settings`);
+      await see(`The bucket ${bucket} does not exist.`);
+      await press(`Create ${bucket}`);
       await settingLine(page, "Bucket policy").click();
       await expectKept("Save Bucket policy", "Policy JSON");
       await field("Policy JSON").fill(forEverybody(allow("GetObject", `${bucket}/${MARKUP}*`)));

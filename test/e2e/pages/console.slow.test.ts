@@ -411,7 +411,7 @@ async function hold(url: RegExp) {
 
   test("shows settings without forms to those who may only read", async () => {
     await page.setExtraHTTPHeaders({ authorization: "Bearer secret-of-reader" });
-    await openWith([], "?settings");
+    await openWith(["a"], "?settings");
     await settingLine(page, "Quota").click();
     await see("It has no quota.");
     expect(await page.locator("form").count()).toBe(0);

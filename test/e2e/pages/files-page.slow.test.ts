@@ -61,7 +61,7 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
 }
 
 (CHROMIUM ? describe : describe.skip)("the files page", () => {
-  test("deletes one file when Enter is pressed again on Delete, and restores all with Undo", async () => {
+  test("deletes one file when Enter is pressed again on Delete, and restores the last with Undo", async () => {
     await store("letters", ["a", "b", "c", "d"]);
     const page = await openBucket("letters");
     await menuOf(page, "a").click();
@@ -71,12 +71,12 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     await page.keyboard.press("Enter");
     await menuOf(page, "b").click();
     await page.getByRole("button", { name: "Delete b" }).dblclick();
-    await page.getByText("Deleted 2 objects.").waitFor();
+    await page.getByText("Deleted b.").waitFor();
     expect(await namesIn("letters")).toEqual(["c", "d"]);
     await page.keyboard.press("Tab");
     await page.keyboard.press("Enter");
-    await page.getByText("Restored 2 objects.").waitFor();
-    expect(await namesIn("letters")).toEqual(["a", "b", "c", "d"]);
+    await page.getByText("Restored b.").waitFor();
+    expect(await namesIn("letters")).toEqual(["b", "c", "d"]);
   });
 
   nightly(test)(

@@ -2,7 +2,7 @@ import { formatSeconds } from "../../../core/format.ts";
 import { quoted } from "../../../core/printable.ts";
 import { isTooOld, UPGRADE_ADVICE } from "../../../core/supported-versions.ts";
 import type { Impact } from "../impact.ts";
-import { hasName, type MemberStatus, type Status } from "../status.ts";
+import { hasName, isStopped, type MemberStatus, type Status } from "../status.ts";
 import { aboutBackup } from "./backup-notices.ts";
 import { aboutEvents } from "./event-notices.ts";
 import { type Notice, notice } from "./notice.ts";
@@ -81,6 +81,9 @@ function aboutMembers(status: Status, risk: Risk): Notice[] {
     if (urls.has(member.base_url)) return replacedMember(member);
     return isTooOld(member.version) ? tooOldMember(member) : deadMember(member, risk, hasSpareNode);
   });
+  const stopped = members
+    .filter(isStopped)
+    .map((member) => (urls.has(member.base_url) ? replacedMember(member) : stoppedMember(member, risk)));
   const differing = disagreements.map((text) =>
     notice("warn", "settings_differ", `${text}.`, "Until this is fixed, no surplus replica is deleted."),
   );
@@ -89,7 +92,7 @@ function aboutMembers(status: Status, risk: Risk): Notice[] {
     .filter(({ state, unreachable_because }) => state === "alive" && unreachable_because !== null)
     .map(unreachableMember);
   const others = refused.map((text) => notice("bad", "other_cluster", `${text}.`));
-  return [...others, ...gone, ...unreachable, ...keys, ...differing];
+  return [...others, ...gone, ...stopped, ...unreachable, ...keys, ...differing];
 }
 
 /** A node that starts with an empty disk and without CASK_UUID gets a new UUID. */
@@ -127,6 +130,16 @@ function deadMember(
     `If it will never return, remove it: "cask remove ${quoted(uuid)}", or "cask retire HOST" for a whole machine. ` +
     "Until then, unknown keys may be answered with 503 instead of 404.";
   return notice("bad", "node_down", summary, remedy);
+}
+
+/** Only a warning, because every upgrade stops nodes. Other notices say what fails meanwhile. */
+function stoppedMember({ uuid, base_url, state_since_seconds }: MemberStatus, { mayLoseData }: Risk): Notice {
+  const name = hasName(uuid) ? `${uuid} at ${base_url}` : base_url;
+  const summary = `${name} has been stopped for ${formatSeconds(state_since_seconds)}.`;
+  const remedy = mayLoseData
+    ? "Start it again: some data may exist only on the nodes that are down."
+    : `Start it again. If it will never return, remove it: "cask remove ${quoted(uuid)}".`;
+  return notice("warn", "node_stopped", summary, remedy);
 }
 
 function unreachableMember({ base_url, unreachable_because }: MemberStatus): Notice {
