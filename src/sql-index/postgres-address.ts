@@ -2,6 +2,9 @@
  * Gives the address of a PostgreSQL database the meaning that it has for `psql` ("Connection Strings" and "SSL Support"
  * in the manual of libpq). The package `pg` parses the address, and knows the modes of libpq. But it ignores unknown
  * parameters and most variables, and makes only one attempt to connect.
+ *
+ * An address that is written for `pg` or JDBC can ask for a verified server in ways that `psql` takes for less. Two of
+ * them verify it here: a certificate without an `sslmode`, and `ssl=true` beside a mode that verifies.
  */
 
 import { existsSync } from "node:fs";
@@ -64,6 +67,8 @@ const PARAMETERS = new Map<string, Parameter>([
 /** These variables would lead `psql` to another server than `pg`. */
 const OTHER_SERVER = ["PGHOSTADDR", "PGSERVICE"];
 
+const CERTIFICATE_FILES = ["sslrootcert", "sslcert", "sslkey"];
+
 /** For each `sslmode`, the modes of `pg` to try in turn. Its `prefer` insists on TLS, and verifies nothing. */
 const ATTEMPTS = new Map([
   ["disable", ["disable"]],
@@ -81,9 +86,11 @@ export function isPostgres(address: string): boolean {
 /** Returns the connection strings for `pg` to try in turn. Throws BAD_CONFIG for what `pg` can't do as `psql` does. */
 export function connectionStringsOf(address: string, env: Environment): string[] {
   const { server, hostname, database, query } = partsOf(address);
-  const parameters = parametersIn(query);
+  const parameters = parametersIn(query, env);
+  const namesCertificate = CERTIFICATE_FILES.some((name) => parameters.get(name));
   if (hostname !== "" && !parameters.has("host")) parameters.set("host", hostname);
   addDefaults(parameters, env);
+  if (namesCertificate && !parameters.has("sslmode")) parameters.set("sslmode", "verify-full");
   const host = parameters.get("host") ?? "";
   if (host.includes(",")) throw refusal("cask connects to only one host; name the primary, or a proxy in front of it");
 
@@ -113,12 +120,13 @@ function partsOf(address: string) {
   };
 }
 
-function parametersIn(query: string): Map<string, string> {
+function parametersIn(query: string, env: Environment): Map<string, string> {
   const parameters = new Map<string, string>();
   // In libpq, a plus sign is no space.
   for (const [name, value] of new URLSearchParams(query.replaceAll("+", "%2B"))) {
     if (name === "ssl" && value === "true") {
-      parameters.set("sslmode", "require");
+      const mode = parameters.get("sslmode") ?? env["PGSSLMODE"];
+      parameters.set("sslmode", mode?.startsWith("verify-") ? mode : "require");
     } else if (PARAMETERS.has(name)) {
       assertHarmless(name, name, value);
       parameters.set(name, value);
@@ -165,6 +173,9 @@ function modesOf(parameters: ReadonlyMap<string, string>): readonly string[] {
   if (roots === "system" && mode !== "verify-full") throw refusal("sslrootcert=system needs sslmode=verify-full");
   if (!roots && mode === "verify-ca") {
     throw refusal("sslmode=verify-ca needs the authority's file in sslrootcert; add that, or use sslmode=verify-full");
+  }
+  if (parameters.get("sslnegotiation") === "direct" && modes.includes("disable")) {
+    throw refusal("sslnegotiation=direct needs an sslmode that insists on TLS, such as verify-full");
   }
   return modes;
 }

@@ -81,6 +81,21 @@ const ROOTS = (["one", "ecdsa"] as const).map((name) => selfSignedFiles(name).ce
     60_000,
   );
 
+  test("verifies the server if it names a certificate without a mode, or has ssl=true beside verify-full", async () => {
+    await postgres.restartWith("host", selfSigned("one"));
+    const client = selfSignedFiles("other");
+    const refusals = [
+      { query: `sslrootcert=${ROOTS[1]}`, env: {} },
+      { query: `sslcert=${client.cert}&sslkey=${client.key}`, env: {} },
+      { query: "sslmode=verify-full&ssl=true", env: {} },
+      { query: "ssl=true", env: { PGSSLMODE: "verify-full" } },
+    ];
+    for (const { query, env } of refusals) {
+      await expect(openDatabase(`${postgres.url}?${query}`, env)).rejects.toThrow("certificate");
+    }
+    expect(await sessionOfCask(`${postgres.url}?sslrootcert=${ROOTS[0]}`, {})).toBe("postgres true cask");
+  }, 60_000);
+
   test("is verified with the node's authorities in the thread that connects", async () => {
     await postgres.restartWith("hostssl", selfSigned("one"));
     const listNodes = async (name: "one" | "other") => {

@@ -6,6 +6,7 @@ test.each([
   ["postgres://db/cask?sslmode=verify", {}, "sslmode: expected"],
   ["postgres://db/cask", { PGSSLMODE: "verify-ca" }, "sslrootcert"],
   ["postgres://db/cask?sslmode=require&sslrootcert=system", {}, "needs sslmode=verify-full"],
+  ["postgres://db/cask?sslnegotiation=direct", {}, "insists on TLS"],
   ["postgres://db/cask?target_session_attrs=standby", {}, "can't enforce"],
   ["postgres://db/cask", { PGSERVICE: "other" }, "PGSERVICE"],
   ["postgres://one,two/cask", {}, "one host"],
