@@ -1,5 +1,5 @@
 /** Follows "Configuration and credentials precedence" in the AWS CLI's user guide, with the real SDK. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SourceConnection } from "../../src/import/source/connection.ts";
 import { S3_TIMING, S3Connection } from "../../src/storage/s3/client.ts";
@@ -62,6 +62,33 @@ describe.each([
       await clock.advance(READ_FILES_EVERY_MS);
       expect(await connection.credentials()).toMatchObject({ accessKeyId });
     }
+  });
+
+  test.each([
+    ["missing", () => rmSync(join(folder, "credentials"))],
+    ["empty", () => writeFileSync(join(folder, "credentials"), "")],
+    ["half-written", () => writeFileSync(join(folder, "credentials"), "[default]\naws_access_key_id=second\n")],
+  ])("the keys stay in use while their file is %s", async (_state, damage) => {
+    writeProfile("default", "first");
+    const connection = connect();
+    await connection.credentials();
+    damage();
+    await clock.advance(READ_FILES_EVERY_MS);
+    expect(await connection.credentials()).toMatchObject({ accessKeyId: "first" });
+    writeProfile("default", "second");
+    await clock.advance(READ_FILES_EVERY_MS);
+    expect(await connection.credentials()).toMatchObject({ accessKeyId: "second" });
+  });
+
+  test("keys give way to another source of credentials in their profile", async () => {
+    writeProfile("default", "first");
+    const connection = connect();
+    await connection.credentials();
+    const script = join(folder, "script");
+    writeFileSync(script, `echo '{"Version":1,"AccessKeyId":"made","SecretAccessKey":"s"}'`);
+    writeFileSync(join(folder, "credentials"), `[default]\ncredential_process=/bin/sh ${script}\n`);
+    await clock.advance(READ_FILES_EVERY_MS);
+    expect(await connection.credentials()).toMatchObject({ accessKeyId: "made" });
   });
 
   test("credential_process runs only once while the files stay the same", async () => {
