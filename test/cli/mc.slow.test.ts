@@ -137,6 +137,24 @@ test("the old forms of mc policy open and close a bucket, and keep its Deny", as
   expect(JSON.parse(await ok("policy get-json B")).Statement).toEqual([deny]);
 });
 
+test.each(["NotAction", "NotResource"])(
+  "mc anonymous set fails where an Allow with %s would keep the bucket public",
+  async (field) => {
+    const objects = `arn:aws:s3:::${bucket}/`;
+    const scope =
+      field === "NotAction"
+        ? { NotAction: "s3:DeleteObject", Resource: `${objects}*` }
+        : { Action: "s3:GetObject", NotResource: `${objects}private/*` };
+    const Statement = [{ Effect: "Allow", Principal: "*", ...scope }];
+    await ok("cp ~/a.txt B/a");
+    await ok("anonymous set-json /dev/stdin B", { input: JSON.stringify({ Version: "2012-10-17", Statement }) });
+    expect(await anonymous("a")).toBe(200);
+    expect(await run("anonymous set none B")).toEqual(failure("set-json"));
+    await ok("anonymous set-json /dev/stdin B", { input: JSON.stringify({ Version: "2012-10-17", Statement: [] }) });
+    expect(await anonymous("a")).toBe(403);
+  },
+);
+
 test("mc anonymous sees and closes a bucket that the console has made public", async () => {
   await ok("cp ~/a.txt B/a");
   await fetch(`${node.url}/files/${bucket}/?settings=access`, {

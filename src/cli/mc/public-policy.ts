@@ -7,7 +7,9 @@ interface Statement {
   readonly Effect: string;
   readonly Principal?: string | { readonly AWS?: Some<string> };
   readonly Action?: Some<string>;
+  readonly NotAction?: Some<string>;
   readonly Resource?: Some<string>;
+  readonly NotResource?: Some<string>;
   readonly Condition?: { readonly StringEquals?: Readonly<Record<string, Some<string>>> };
 }
 
@@ -27,6 +29,10 @@ function all<T>(some: Some<T>): T[] {
 
 function isPublic({ Effect, Principal }: Statement): boolean {
   return Effect === "Allow" && all(typeof Principal === "object" ? Principal.AWS : Principal).includes("*");
+}
+
+function isNegated({ NotAction, NotResource }: Statement): boolean {
+  return all(NotAction).length > 0 || all(NotResource).length > 0;
 }
 
 /** What everybody may do with objects, without a condition. */
@@ -65,6 +71,13 @@ export function withPermission(policy: Policy, bucket: string, prefix: string, p
   const writes = /^(upload|public)$/.test(permission);
   if (!reads && !writes && !/^(none|private)$/.test(permission))
     throw new Error(`${permission}: expected private, download, upload or public`);
+  // Such a statement names what it does not grant, so it would stay in effect whatever the new permission is.
+  if (all(policy.Statement).some((each) => isPublic(each) && isNegated(each))) {
+    throw new Error(
+      `the policy of ${bucket} has an Allow with NotAction or NotResource, which this command can't change: ` +
+        "replace the policy with `mc anonymous set-json`",
+    );
+  }
   const ofBucket = ARN + bucket;
   const ofObjects = `${ARN}${bucket}/${prefix}*`;
   const onBucket = [(reads || writes) && LOCATE, reads && !prefix && LIST, writes && LIST_UPLOADS].filter(
