@@ -28,7 +28,7 @@ export interface StartedNodes {
  * settings describes it. Nor does it if the command would need a secret, because the dashboard shows it.
  */
 export function startCommandsOf({ places, planned, env, program }: StartedNodes): StartCommands {
-  const fromShell = Object.keys(env).filter((name) => name.startsWith("CASK_") && env[name] !== undefined);
+  const fromShell = Object.keys(env).filter((name) => isSetting(name) && env[name] !== undefined);
   if (fromShell.some((name) => SECRETS.includes(name))) return {};
 
   const commands: Record<string, string> = {};
@@ -45,6 +45,11 @@ export function startCommandsOf({ places, planned, env, program }: StartedNodes)
     commands[settings["CASK_BASE_URL"] as string] = `cd ${quoted(process.cwd())} && ${command.join(" ")}`;
   }
   return commands;
+}
+
+/** The shell may also have variables for the CLI, such as CASK_TOKEN. No node needs them, and they hold secrets. */
+function isSetting(name: string): boolean {
+  return Object.hasOwn(SETTINGS, name) || Object.hasOwn(SETTINGS, name.replace(/_FILE$/, ""));
 }
 
 /** A node that starts alone looks for the secret of `node0` beside its own folder: see `withLocalSecret`. */

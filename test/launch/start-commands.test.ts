@@ -28,6 +28,13 @@ test.each(["CASK_ACCESS_KEYS", "CASK_CLUSTER_SECRET", "CASK_ENCRYPTION_KEYS"])(
   },
 );
 
+test("it has the file of a secret, but no variable of the CLI", () => {
+  const shell = { CASK_TOKEN: "a-secret", CASK_URL: "http://me:a-secret@host", CASK_ACCESS_KEYS_FILE: "keys" };
+  const command = commandsWith(shell, shell)["http://127.0.0.1:8082"];
+  expect(command).toContain("CASK_ACCESS_KEYS_FILE=keys ");
+  expect(command).not.toContain("a-secret");
+});
+
 test("there is none if a node that starts alone would look for another cluster secret", () => {
   expect(commandsWith({}, {}, FILES.slice(1))).toEqual({});
 });
