@@ -23,11 +23,6 @@ export function guardFields(state: unknown): Html {
   return fieldsWithDigest(digestOf(state));
 }
 
-/** The hidden field of a form that has no state to show, because its action refuses to replace anything. */
-export function actionField(): Html {
-  return EMPTY_ID;
-}
-
 function fieldsWithDigest(shown: string | null): Html {
   return html`${EMPTY_ID}${shown !== null && html`<input type="hidden" name="${SHOWN}" value="${shown}">`}`;
 }

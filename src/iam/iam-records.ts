@@ -107,6 +107,12 @@ export class IamRecords {
     return record.state === "present" || isCorrupt(record) ? this.assemble(name, record) : undefined;
   }
 
+  /** When an access key with this name was last removed or got a new secret. Null if that is not known of any. */
+  revokedMsOf(name: string): number | null {
+    const record = this.records.get(KEY_REVOCATIONS, name);
+    return record.state === "present" ? record.value.ms : null;
+  }
+
   /** Tells what must be read again after these records have changed. It mirrors `assemble` and `policy`. */
   subjectsOf(recordNames: Iterable<string>): Subjects {
     const names = [...recordNames];

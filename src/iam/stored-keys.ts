@@ -302,6 +302,11 @@ export class StoredKeys {
     return this.options.random.hex(SECRET_BYTES);
   }
 
+  /** See `IamRecords.revokedMsOf`. Unlike `removedMs`, it also answers for a name that is free. */
+  revokedMsOf(name: string): number | null {
+    return this.rows.revokedMsOf(name);
+  }
+
   /** Rejects as `add` would for this name. */
   async assertNameIsFree(name: string): Promise<void> {
     if (this.isConfigured(name) || (await this.currentNamed(name))) throw nameTaken(name);

@@ -109,7 +109,7 @@ function withEnd<Key extends NewKey>({ endsMs, ...key }: Key) {
 /** The console's form has two steps before the key is created: `review` shows its access, and `edit` the form again. */
 async function add(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const { given: sent, form } = await formOperation(context, req, res);
-  if (!wantsPage(req)) return sendJson(res, 201, addedKey(context, req, await create(context, sent)));
+  if (!wantsPage(req)) return sendJson(res, 201, addedKey(context, req, await create(context, form, sent)));
   const { step, generated_secret: generated, ...entered } = sent;
   const fields = formOf(entered);
   const given = withChoices(entered);
@@ -125,8 +125,11 @@ async function add(context: OperatorContext, req: Request, res: Response): Promi
       });
       sendKeysPage(context, res, addedKeyPage(addedKey(context, req, key)));
     } else if (step === "review") {
-      const access = await keyAccess(context, await preview(context, given));
-      send(reviewPage(fields, access, context.storedKeys.newSecret()));
+      const wanted = await wantedKey(context, given);
+      const key = await preview(context, wanted, given);
+      const shown = reviewedState(context, wanted);
+      const access = await keyAccess(context, key);
+      send(reviewPage(fields, { access, shown, generatedSecret: context.storedKeys.newSecret() }));
     } else await edit();
   } catch (error) {
     const { status, problem } = correctable(error);
@@ -153,14 +156,26 @@ function withChoices(entered: Record<string, unknown>): Record<string, unknown> 
 }
 
 /** Returns the access key as requests would have it, or null if its parent is unusable. */
-async function preview(context: OperatorContext, given: Record<string, unknown>): Promise<AccessKey | null> {
-  const key = await wantedKey(context, given);
+async function preview(
+  context: OperatorContext,
+  key: NewKey,
+  given: Record<string, unknown>,
+): Promise<AccessKey | null> {
   checkKey(key, !key.policies && !key.account);
   await context.storedKeys.assertNameIsFree(key.name);
   if ("key_secret" in given) checkSecret(textIn(given, "key_secret"), key);
   if (!key.account) return { ...key, secret: "" };
   const parent = context.access.keyOf(key.account.parent);
   return parent && inheriting({ ...key, secret: "" }, parent);
+}
+
+/**
+ * The state for `guardFields`. It includes the last removal of a key with this name, because the form has the secret:
+ * otherwise a reload through a node that does not know the action would bring back a revoked secret.
+ */
+function reviewedState({ storedKeys }: OperatorContext, { name, policies = [], account }: NewKey): unknown {
+  const policyTexts = policies.map((policy) => storedKeys.policyTexts.get(policy));
+  return { revokedMs: storedKeys.revokedMsOf(name), policyTexts, parentId: account?.parentId };
 }
 
 async function wantedKey(
@@ -194,7 +209,7 @@ async function createOnce(
 ): Promise<AccessKey> {
   let created: AccessKey | undefined;
   await form.once(async () => {
-    created = await create(context, given);
+    created = await create(context, form, given);
   });
   if (created) return created;
   const name = textIn(given, "name");
@@ -204,13 +219,18 @@ async function createOnce(
   throw new OutdatedForm(`the access key ${name} was created, but has been deleted or changed since`);
 }
 
-async function create(context: OperatorContext, given: Record<string, unknown>): Promise<AccessKey> {
+async function create(context: OperatorContext, form: SentForm, given: Record<string, unknown>): Promise<AccessKey> {
   const secret = given["key_secret"] === undefined ? undefined : textIn(given, "key_secret");
   const wanted = await wantedKey(context, given);
-  const checkPolicies = () => {
+  const check = () => {
+    if (form.isOutdated(reviewedState(context, wanted))) {
+      throw new OutdatedForm(
+        "a policy or an access key has changed since the review, so no key was created. Review the access again",
+      );
+    }
     if (wanted.policies) context.policies.checkAttachable(wanted, wanted.policies); // one may have been removed meanwhile
   };
-  const key = await context.storedKeys.add(wanted, secret, checkPolicies);
+  const key = await context.storedKeys.add(wanted, secret, check);
   context.log.warn({}, `an operator added the access key ${key.name}`);
   return key;
 }

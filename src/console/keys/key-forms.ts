@@ -1,7 +1,7 @@
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../protocol/routes.ts";
 import { choice, hiddenFields, INVALID, input, policyEditor, problemNotice, select } from "../controls.ts";
-import { actionField } from "../sent-form.ts";
+import { guardFields } from "../sent-form.ts";
 
 const PERMISSIONS = {
   read: "read: download and list objects",
@@ -82,13 +82,18 @@ function withLabel(problem: string | undefined): string | undefined {
   return problem?.replace(/^\w+(?=:)/, (field) => FIELD_LABELS.get(field) ?? field);
 }
 
-/**
- * Shows what a new access key will be able to do, and sends its form again. The key gets the `generated` secret, unless
- * one was entered.
- */
-export function reviewPage(fields: URLSearchParams, access: Html, generated: string): Html {
-  const hidden = hiddenFields([...fields, ["generated_secret", generated]]);
+export interface KeyReview {
+  readonly access: Html;
+  /** The state on which `access` rests. */
+  readonly shown: unknown;
+  /** The key gets this secret, unless one was entered. */
+  readonly generatedSecret: string;
+}
+
+/** Shows what a new access key will be able to do, and sends its form again. */
+export function reviewPage(fields: URLSearchParams, { access, shown, generatedSecret }: KeyReview): Html {
+  const hidden = hiddenFields([...fields, ["generated_secret", generatedSecret]]);
   return html`<section><h2>What ${fields.get("name")} will be able to do</h2>${access}
-<form action="${pathTo("keys")}" method="post">${hidden}${actionField()}
+<form action="${pathTo("keys")}" method="post">${hidden}${guardFields(shown)}
 <p><button class="primary">Create access key</button> <button name="step" value="edit">Edit</button></p></form></section>`;
 }

@@ -1,3 +1,4 @@
+import { allow, policy } from "../../support/access/policies.ts";
 import { firstOrAll } from "../../support/long-run.ts";
 import { CHROMIUM, logIn } from "../../support/processes/browser.ts";
 import {
@@ -44,6 +45,12 @@ const LOSSES = {
   },
 };
 
+async function fillNewKey(): Promise<void> {
+  await site.open("/keys/");
+  await site.page.getByLabel("Name", { exact: true }).fill(site.bucket);
+  await site.field("Other buckets").fill(site.bucket);
+}
+
 (CHROMIUM ? describe : describe.skip)("a form behind a load balancer", () => {
   site.useNodes(2, { CASK_ENCRYPTION_KEYS: Buffer.from("a master key of thirty-two bytes").toString("base64") });
 
@@ -56,9 +63,7 @@ const LOSSES = {
     });
 
     test("a new access key shows the secret that works", async () => {
-      await site.open("/keys/");
-      await site.page.getByLabel("Name", { exact: true }).fill(site.bucket);
-      await site.field("Other buckets").fill(site.bucket);
+      await fillNewKey();
       await site.submit("Review access…");
       await send("Create access key");
       const secret = await site.page.locator("#secret").innerText();
@@ -73,6 +78,35 @@ const LOSSES = {
     await site.submit(button);
     await site.see(form.refusal ?? "has changed since the page was loaded");
     expect(await form.state()).toEqual(before);
+  });
+
+  test("a reload through another node does not bring back an access key that has been deleted", async () => {
+    await fillNewKey();
+    await site.submit("Review access…");
+    await site.submit("Create access key");
+    const secret = await site.page.locator("#secret").innerText();
+    await site.operate("POST /keys/remove/", { name: site.bucket });
+    site.proxy.useNextNode();
+    await site.page.reload();
+    await site.see("was created, but has been deleted or changed since");
+    expect((await site.s3("PUT /a", "text", {}, { name: site.bucket, secret })).status).toBe(403);
+
+    await site.submit("Review access…");
+    await site.submit("Create access key");
+    expect(await site.page.locator("#secret").innerText()).not.toBe(secret);
+  });
+
+  test("no access key is created if one of its policies has changed since the review", async () => {
+    const store = (resource: string) =>
+      site.operate("POST /policies/", { name: site.bucket, policy: policy(allow("GetObject", resource)) });
+    await store("docs/*");
+    await fillNewKey();
+    await site.page.locator(`[name="policy:${site.bucket}"]`).check();
+    await site.submit("Review access…");
+    await store("*");
+    await site.submit("Create access key");
+    await site.see("has changed since the review");
+    expect(await site.operate("GET /keys/")).not.toContain(`"${site.bucket}"`);
   });
 
   test("a refused form shows the present state, and can then be saved", async () => {

@@ -43,6 +43,11 @@ export class FaultyProxy {
     this.loss = { changesLeft: changeCount, resetsAll: true };
   }
 
+  /** Sends all later requests to the next node. */
+  useNextNode(): void {
+    this.nodeIndex = (this.nodeIndex + 1) % this.nodes.length;
+  }
+
   /** Ends all faults. */
   heal(): void {
     this.loss = null;
@@ -73,7 +78,7 @@ export class FaultyProxy {
     for (const socket of this.loss.resetsAll ? this.sockets : [own]) socket.resetAndDestroy();
     this.loss = null;
     this.lostCount++;
-    this.nodeIndex = (this.nodeIndex + 1) % this.nodes.length;
+    this.useNextNode();
     return true;
   }
 }
