@@ -149,7 +149,8 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
     !context.objects.metadataStatus.provides("barrierReads") ||
     !access.may(access.callerOf(req), { action: "s3:GetLifecycleConfiguration", bucket });
   const settings = isHidden ? { bucket } : settingsJson(context, bucket);
-  sendJson(res, 200, { ...settings, files: files.filter(isOnPage).map(objectJson), ...more, folders, next: nextAfter });
+  const shown = files.filter(isOnPage).map(isDeleted ? deletedObjectJson : objectJson);
+  sendJson(res, 200, { ...settings, files: shown, ...more, folders, next: nextAfter });
 }
 
 function isJson({ headers }: IncomingMessage): boolean {
@@ -166,4 +167,9 @@ function objectJson({ name, sizeBytes, expiresMs, details }: ObjectVersion) {
   const modified = new Date(details.modifiedMs).toISOString();
   const expires = expiresMs === null ? {} : { expires: new Date(expiresMs).toISOString() };
   return { name, size: sizeBytes, sha1: details.sha1, modified, ...expires };
+}
+
+/** A restored object gets its ACL back, so a client must be able to see which would become public. */
+function deletedObjectJson(version: ObjectVersion) {
+  return { ...objectJson(version), acl: version.details.acl };
 }

@@ -35,7 +35,7 @@ function inTurn(work) {
 export function remove(entries) {
   inTurn(async () => {
     const task = new Task("Deleting");
-    const files = filesOf(entries, (each) => filesBelow(each, task.onWait));
+    const files = filesOf(entries, task.onWait);
     const problem = await forEachOf(files, REQUESTS_CONCURRENCY, (file) => task.remove(file)).then(
       () => "",
       (error) => `${task.problemOf(error)} `,
@@ -53,39 +53,71 @@ export function remove(entries) {
   });
 }
 
-/** Restores objects, and all deleted objects below folders. @param {Entry[]} entries */
-export function restore(entries) {
+/**
+ * Asks before it restores the deleted objects below a folder, because some may have been deleted on purpose. It then
+ * restores exactly those that it has counted.
+ *
+ * @param {Entry} entry
+ */
+export function restoreFolder(entry) {
+  inTurn(async () => {
+    const task = new Task("Counting");
+    /** @type {(Entry & { isPublic: boolean })[]} */
+    const files = [];
+    try {
+      for await (const { name, acl } of deletedBelow(entry, task.onWait)) {
+        files.push({ bucket: entry.bucket, name, isPublic: acl === "public-read" });
+        task.onWait(formatObjects(files.length));
+      }
+    } catch (error) {
+      return say(`${task.problemOf(error)} Nothing was restored.`);
+    }
+    if (files.length === 0) return say("There are no deleted objects to restore.");
+    const published = files.filter(({ isPublic }) => isPublic);
+    const publicNote = published.length > 0 ? `Public afterwards, by the ACL of that time: ${shown(published)}. ` : "";
+    say(
+      `Restore everything in ${shown([entry])}, also what was deleted or moved on purpose? ${publicNote}`,
+      button("Cancel", () => {
+        leaveList();
+        say();
+      }),
+      " ",
+      button(`Restore ${formatObjects(files.length)}`, () => restore(files)),
+    );
+  });
+}
+
+/** @param {Entry[]} files */
+export function restore(files) {
   inTurn(async () => {
     const task = new Task("Restoring");
-    const files = filesOf(entries, (each) => deletedBelow(each, task.onWait));
     const problem = await forEachOf(files, REQUESTS_CONCURRENCY, (file) => task.restore(file)).then(
       () => task.skipped,
       (error) => task.problemOf(error),
     );
     await refresh();
     const result = task.done.length > 0 ? `Restored ${shown(task.done)}.` : "";
-    if (problem === "") return say(result || "There are no deleted objects to restore.");
+    if (problem === "") return say(result);
     const done = new Set(task.done);
-    const rest = entries.filter((entry) => !done.has(entry));
-    const what = rest.some(({ isFolder }) => isFolder) ? `the rest of ${shown(rest)}` : shown(rest);
+    const rest = files.filter((file) => !done.has(file));
     say(
-      `${result} Not restored: ${what}. ${problem} `,
+      `${result} Not restored: ${shown(rest)}. ${problem} `,
       button("Try again", () => restore(rest)),
     );
   });
 }
 
 /**
- * Yields the objects among the entries, and then those that `list` finds below each folder.
+ * Yields the objects among the entries, and then those below each folder.
  *
  * @param {Entry[]} entries
- * @param {(folder: Entry) => AsyncIterable<{ name: string }>} list
+ * @param {(reason: string) => void} onWait
  * @returns {AsyncGenerator<Entry>}
  */
-async function* filesOf(entries, list) {
+async function* filesOf(entries, onWait) {
   yield* entries.filter(({ isFolder }) => !isFolder);
   for (const each of entries.filter(({ isFolder }) => isFolder)) {
-    for await (const { name } of list(each)) yield { bucket: each.bucket, name };
+    for await (const { name } of filesBelow(each, onWait)) yield { bucket: each.bucket, name };
   }
 }
 

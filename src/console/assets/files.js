@@ -1,6 +1,6 @@
 import { messageOf } from "../../core/errors.ts";
 import { formatBytes } from "../../core/format.ts";
-import { leaveList, remove, restore } from "./deletions.js";
+import { leaveList, remove, restore, restoreFolder } from "./deletions.js";
 import { newFolder, preview, share } from "./dialogs.js";
 import { bucket, entryAt, folder, selected } from "./list.js";
 import { formatObjects } from "./object-counts.js";
@@ -49,6 +49,7 @@ function press(button) {
   const entries = button.closest("tr") ? [entryAt(button)] : selected();
   if (button.name === "delete") remove(entries);
   if (button.name === "restore") restore(entries);
+  if (button.name === "restore-folder") restoreFolder(entryAt(button));
   if (button.name === "archive") downloadArchive(entries);
   if (button.name === "share") share(entryAt(button));
   if (button.name === "size") void showSize(button);

@@ -222,7 +222,7 @@ export function filesBelow({ bucket, name }, onWait) {
  *
  * @param {{ bucket: string, name: string }} folder
  * @param {(reason: string) => void} onWait
- * @returns {AsyncGenerator<{ name: string }>}
+ * @returns {AsyncGenerator<{ name: string, acl?: string }>}
  */
 export async function* deletedBelow({ bucket, name }, onWait) {
   for (let after = ""; after !== null;) {

@@ -87,7 +87,8 @@ function row({ name, object }: TableEntry, table: ObjectTable): Html {
   const change = mayWrite && (isDeleted ? button("restore", "Restore") : button("delete", "Delete"));
   if (!object && isDeleted) {
     const nameCell = html`<th scope="row"><a href="?prefix=${encoded}&amp;deleted">${shown}</a></th>`;
-    const restore = mayWrite && html`<button name="restore" aria-label="Restore the folder ${shown}">Restore</button>`;
+    const restore =
+      mayWrite && html`<button name="restore-folder" aria-label="Restore the folder ${shown}">Restore</button>`;
     return html`<tr class="folder" data-name="${encoded}"><td></td>${nameCell}<td></td><td></td><td>${restore}</td></tr>`;
   }
   const reach = publicRead?.({ name, object });

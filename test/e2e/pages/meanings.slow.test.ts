@@ -87,6 +87,24 @@ async function searchFor(text: string): Promise<void> {
       expect(await site.keys()).toEqual(["a"]);
     });
 
+    test("restoring a folder in which a public object was deleted earlier", async () => {
+      await site.s3("PUT /f/leak", "secret", { "x-amz-acl": "public-read" });
+      await site.put("f/a", "f/later");
+      for (const key of ["f/leak", "f/a"]) await site.s3(`DELETE /${key}`);
+      await site.open("?deleted");
+      await site.button("Restore the folder f/").click();
+      await site.see("Public afterwards, by the ACL of that time: f/leak.");
+      await site.button("Cancel").click();
+      expect(await site.keys()).toEqual(["f/later"]);
+
+      await site.button("Restore the folder f/").click();
+      await site.button("Restore 2 objects").waitFor();
+      await site.s3("DELETE /f/later");
+      await site.button("Restore 2 objects").click();
+      await site.see("Restored 2 objects.");
+      expect(await site.keys()).toEqual(["f/a", "f/leak"]);
+    });
+
     test("a tag without a key", async () => {
       await openSetting(site, "Tags");
       await site.field("Value of tag 1").fill("red");
@@ -158,6 +176,7 @@ async function searchFor(text: string): Promise<void> {
       expect(await rowNames()).toEqual(["f/cat"]);
       await site.open("?deleted");
       await site.button("Restore the folder f/").click();
+      await site.button("Restore 2 objects").click();
       await site.see("Restored 2 objects.");
       expect(await site.keys()).toEqual(["f/cat", "f/g/dog", "live-cat"]);
     });
