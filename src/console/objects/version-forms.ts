@@ -3,9 +3,18 @@ import { EffectiveAccess } from "../../access/effective-access.ts";
 import { CaskError } from "../../core/errors.ts";
 import { formatSeconds } from "../../core/format.ts";
 import { html } from "../../http/html.ts";
-import { etagOf, isDeleteMarker, lockOf, type ObjectVersion, versionIdOf } from "../../metadata/object-version.ts";
+import { onlyKey } from "../../metadata/object-key.ts";
+import {
+  type Acl,
+  etagOf,
+  isDeleteMarker,
+  lockOf,
+  type ObjectVersion,
+  type Version,
+  versionIdOf,
+} from "../../metadata/object-version.ts";
 import type { VersionChange } from "../../peer/replication-protocol.ts";
-import type { ObjectExchange } from "../../serving/context.ts";
+import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 import { checkRestoring, restoreEarlier } from "../../serving/earlier-files.ts";
 import { checkLockable, retentionOf } from "../../serving/rules/object-lock.ts";
 import type { VersionAction } from "../buckets/object-actions.ts";
@@ -44,7 +53,10 @@ export async function changeVersion(
       keepMs > 0
         ? ` Its content can be restored here as a new version for up to ${formatSeconds(keepMs / 1_000)}.`
         : "";
-    const warning = `This deletes ${what}.${kept} If it is the latest version, the one before it becomes current.`;
+    const uncovered = (await uncoversPublicVersion(context, version))
+      ? " That makes the object public: anyone can then read that version without an access key."
+      : "";
+    const warning = `This deletes ${what}.${kept} If it is the latest version, the one before it becomes current.${uncovered}`;
     return { title: "Delete this version?", warning, button: "Delete version", more };
   }
   // Browsers omit zero seconds.
@@ -55,6 +67,27 @@ export async function changeVersion(
     ? html`This retains ${what} until ${time(retention.untilMs)}. ${RETENTION_WARNINGS[retention.mode]}`
     : `This removes the retention from ${what}.`;
   return { title: "Change the retention?", warning, button: "Save retention", more };
+}
+
+/** Whether the ACL of another version would let anonymous clients read an object that they can't read now. */
+function wouldPublish(
+  { access }: ObjectApiContext,
+  { bucket, name }: Pick<ObjectVersion, "bucket" | "name">,
+  { from, to }: { readonly from: Acl | undefined; readonly to: Acl | undefined },
+): boolean {
+  const anonymous = new EffectiveAccess(access, bucket);
+  const before = anonymous.ofObject(name, from);
+  const after = anonymous.ofObject(name, to);
+  return before !== "yes" && after !== "no" && after !== before;
+}
+
+/** Whether a version is the latest one, and its deletion would publish the one before it. */
+async function uncoversPublicVersion(context: ObjectApiContext, version: Version): Promise<boolean> {
+  const { files } = await context.objects.history.list(version.bucket, { ...onlyKey(version.name), limit: 2 });
+  const [latest, previous] = files;
+  if (latest?.id !== version.id || !previous || isDeleteMarker(previous)) return false;
+  const from = isDeleteMarker(latest) ? undefined : latest.details.acl;
+  return wouldPublish(context, version, { from, to: previous.details.acl });
 }
 
 /** Stores an earlier version again, but asks first if that would publish the object or bring back its bucket. */
@@ -69,10 +102,9 @@ export async function restoreVersion(
   const id = form.fields.get("version") ?? "";
   checkRestoring(exchange, location);
   const kept = restorable(access, access.callerOf(exchange.req), await objects.history.findKept({ bucket, name, id }));
-  const anonymous = new EffectiveAccess(access, bucket);
-  const hasPublicAcl = objects.buckets.allowedAcl(bucket, kept.details.acl) === "public-read";
+  const acl = objects.buckets.allowedAcl(bucket, kept.details.acl);
   const publishes =
-    hasPublicAcl && anonymous.ofObject(name, "public-read") !== anonymous.ofObject(name, current?.details.acl);
+    acl === "public-read" && wouldPublish(exchange.context, location, { from: current?.details.acl, to: acl });
   const createsBucket = form.isFromPage && !(await objects.bucketRequests.exists(bucket));
   if ((publishes || createsBucket) && !form.fields.has("confirmed", "yes")) {
     const warning = html`${createsBucket && `The bucket ${bucket} has been deleted, and restoring this version creates it again.`}

@@ -16,6 +16,14 @@ async function savePublicPrefix(prefix: string): Promise<void> {
   await site.submit("Save Public access");
 }
 
+/** Returns the question about the latest version of the object `a`. */
+async function askToDeleteLatestVersion(): Promise<string> {
+  await site.open("?details=a");
+  const button = site.button(/^Delete the version/).first();
+  await Promise.all([site.page.waitForEvent("load"), button.click()]);
+  return site.page.getByRole("alert").innerText();
+}
+
 async function searchFor(text: string): Promise<void> {
   await site.page.getByRole("searchbox").fill(text);
   await site.submit("Search");
@@ -73,6 +81,33 @@ async function searchFor(text: string): Promise<void> {
       expect(await site.isPublic("a")).toBe(false);
       await site.submit("Restore and make public");
       expect(await site.isPublic("a")).toBe(true);
+    });
+
+    test("deleting a private version that covers one without an ACL, in a public bucket", async () => {
+      await openSetting(site, "Public access");
+      await site.page.getByLabel("Public read", { exact: true }).check();
+      await site.submit("Save Public access");
+      await site.s3("PUT ?versioning", VERSIONING);
+      await site.s3("PUT /a", "first");
+      await site.s3("PUT /a", "second");
+      await site.s3("PUT /a?acl", "", { "x-amz-acl": "private" });
+      expect(await askToDeleteLatestVersion()).toContain("That makes the object public");
+      expect(await site.isPublic("a")).toBe(false);
+      await site.submit("Delete version");
+      expect(await site.isPublic("a")).toBe(true);
+    });
+
+    test.each([
+      ["public-read", true],
+      ["private", false],
+    ])("deleting the version that covers one with the ACL %s", async (acl, becomesPublic) => {
+      await site.s3("PUT ?versioning", VERSIONING);
+      await site.s3("PUT /a", "first", { "x-amz-acl": acl });
+      await site.s3("PUT /a", "second");
+      const question = await askToDeleteLatestVersion();
+      expect(question.includes("That makes the object public")).toBe(becomesPublic);
+      await site.submit("Delete version");
+      expect(await site.isPublic("a")).toBe(becomesPublic);
     });
 
     test("restoring a version into a bucket that has been deleted since", async () => {
