@@ -86,18 +86,19 @@ function memberJson({ clock }: StatusContext, { nodeInfo: a, state, stateSinceMs
     no_room_for: a.shortage ?? null,
     incomplete: a.incomplete,
     draining: a.draining,
+    ...(a.drained && { drained: true }),
     state_since_seconds: ago(stateSinceMs),
   };
 }
 
-/** Whether a member has left in order to stay away. It has been draining, so nobody waits for it. */
-export function hasRetired({ state, draining }: MemberStatus): boolean {
-  return state === "left" && draining;
+/** Whether a member has left in order to stay away. Its drain is complete, so nobody waits for it. */
+export function hasRetired({ state, drained }: MemberStatus): boolean {
+  return state === "left" && drained === true;
 }
 
-/** Whether a member was shut down in good order, and is expected back. */
-export function isStopped({ state, draining }: MemberStatus): boolean {
-  return state === "left" && !draining;
+/** Whether a member was shut down in good order, and is expected back, if only to finish its drain. */
+export function isStopped(member: MemberStatus): boolean {
+  return member.state === "left" && !hasRetired(member);
 }
 
 /** Whether this node is still fetching metadata, and so may know only some objects, buckets and backups. */

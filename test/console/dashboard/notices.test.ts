@@ -479,8 +479,13 @@ test.each<[string, Said, number]>([
   ],
   [
     "a zone for each replica",
-    { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left", draining: true })] },
+    { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left", draining: true, drained: true })] },
     0,
+  ],
+  [
+    "a member that was stopped before its drain was complete",
+    { members: [member({}), member({}), member({ state: "left", draining: true })] },
+    1,
   ],
   ["a stopped member", { members: [member({}), member({}), member({ state: "left" })] }, 1],
   [
