@@ -127,8 +127,9 @@ export class Put {
     this.outcomes.note(error.message, this.isClusterShort(), this.hasOutage());
   }
 
+  /** A draining node takes no uploads, so its absence explains no failure. It may stay a member for long. */
   private hasOutage(): boolean {
-    return !this.options.view().nodes.every(isReached);
+    return this.options.view().nodes.some((node) => !isReached(node) && !node.draining);
   }
 
   /** Whether too few nodes accept uploads, although this one is neither cut off nor alone with a broken disk. */

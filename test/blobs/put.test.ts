@@ -203,6 +203,16 @@ test("holds only its own faults against the node", async () => {
   });
 });
 
+test.each([
+  ["a node that is down", [], true],
+  ["a drained node that has been shut down", ["n2"], undefined],
+])("with %s, knows whether an outage may explain a failed upload", (_what, draining, duringOutage) => {
+  const { put } = setUp({ dead: ["n2"], draining });
+  put.noteFailure(new CaskError("NO_SPACE", "full"));
+  expect(put.outcomes.status()).toMatchObject({ failed_in_a_row: 1 });
+  expect(put.outcomes.status()?.during_outage).toBe(duringOutage);
+});
+
 test("says why this node is read-only, and stores nothing that its caller rejects", async () => {
   await expect(withSpies("it is draining").send(BYTES)).rejects.toThrow(
     "no node accepts new blobs (this one: it is draining)",
