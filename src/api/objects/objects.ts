@@ -119,9 +119,16 @@ export async function answerPublic(
     return sendCurrentObject(exchange, await publicObject(context, { ...download, action: "s3:GetObject" }, refusal));
   }
   const shared = await findShared(exchange, location, query);
-  // Most clients upload text without a charset, and a browser would show it as Windows-1252.
-  const charset = shared.details.type === "text/plain" && { "content-type": "text/plain; charset=utf-8" };
-  return sendObject(exchange, shared, { headers: { ...LINK_HEADERS, ...charset } });
+  return sendObject(exchange, shared, { headers: { ...LINK_HEADERS, ...withCharset(shared.details.type) } });
+}
+
+/**
+ * Most clients upload text without a charset, and a browser would show it as Windows-1252. HTML, XML and CSS can
+ * declare their own, which the header would override.
+ */
+function withCharset(type: string | null): Headers {
+  const needsCharset = /^text\/(?!(html|xml|css)$)[^;]+$/i.test(type ?? "");
+  return needsCharset ? { "content-type": `${type}; charset=utf-8` } : {};
 }
 
 /** Rejects unknown `X-Cask-` headers. If they were ignored, a mistyped expiry would keep the object for ever. */

@@ -252,6 +252,17 @@ async function searchFor(text: string): Promise<void> {
       await page.context().close();
     });
 
+    test.each([
+      ["text/markdown", "text/markdown; charset=utf-8"],
+      ["text/plain; charset=iso-8859-1", "text/plain; charset=iso-8859-1"],
+      ["text/html", "text/html"],
+    ])("about the charset of a shared %s", async (stored, sent) => {
+      await site.s3("PUT /a", "text", { "content-type": stored });
+      const { path } = JSON.parse(await site.operate(`GET /files/${site.bucket}/?share=a&for=1h`));
+      const response = await fetch(site.nodes[0]!.url + path, { method: "HEAD" });
+      expect(response.headers.get("content-type")).toBe(sent);
+    });
+
     test("behind the link to the metrics", async () => {
       await site.open();
       const [response] = await Promise.all([
