@@ -25,9 +25,10 @@ export interface LocalNode extends PlannedNode {
 /** The nodes of `cask start`. Their logs and process ids are in files beside the data folders. */
 export class LocalCluster {
   readonly nodes: readonly LocalNode[];
+  /** Resolves when no node is left. */
+  readonly ended: Promise<unknown>;
   private readonly clock = new SystemClock();
   private readonly supervisor: Supervisor;
-  private readonly ended: Promise<unknown>;
   private isReady = false;
 
   /**

@@ -1,5 +1,6 @@
 import type { Environment } from "../config/config.ts";
 import { withLocalSecret } from "../config/local-secret.ts";
+import { CaskError } from "../core/errors.ts";
 import { formatCount } from "../core/format.ts";
 import { quoted } from "../core/printable.ts";
 import { startCommandsOf } from "../launch/start-commands.ts";
@@ -16,7 +17,10 @@ export interface StartOptions {
   readonly sample?: boolean;
 }
 
-/** Starts nodes on this machine, one for each folder or file with settings. Resolves after Ctrl-C. */
+/**
+ * Starts nodes on this machine, one for each folder or file with settings. Resolves after Ctrl-C, and rejects if all
+ * nodes end before that.
+ */
 export async function start(
   terminal: Terminal,
   given: readonly string[],
@@ -54,7 +58,8 @@ export async function start(
     const addresses = cluster.nodes.map(({ url, s3Url }) => ({ url, s3_url: s3Url }));
     const secretFile = settings[0]?.["CASK_CLUSTER_SECRET_FILE"];
     await terminal.result({ nodes: addresses }, instructions(cluster.nodes, hasKeys, secretFile).split("\n"));
-    await stopped;
+    const wasStopped = await Promise.race([stopped.then(() => true), cluster.ended.then(() => false)]);
+    if (!wasStopped) throw new CaskError("INTERNAL", "no node is left. To start again, repeat the command");
   } finally {
     await cluster.stop();
   }
@@ -63,13 +68,12 @@ export async function start(
 function reportEnd(terminal: Terminal, { running }: LocalCluster, node: LocalNode, command: string | undefined): void {
   const urls = running.map(({ url }) => url).join(" and ");
   terminal.note(["", `The node at ${node.url} ended. The last lines of its log:`, ...lastLines(node).split("\n")]);
-  if (urls && command) {
+  if (urls === "") return;
+  if (command) {
     terminal.note([`Still running: ${urls}. To start the node again, run this in another terminal:`, `  ${command}`]);
     return;
   }
-  terminal.note(
-    `${urls ? `Still running: ${urls}` : "No node is left"}. To start the node again, press Ctrl-C and repeat the command.`,
-  );
+  terminal.note(`Still running: ${urls}. To start the node again, press Ctrl-C and repeat the command.`);
 }
 
 /** The examples of the manual would reach the other program, or another node than they mean. */

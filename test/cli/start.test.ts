@@ -144,12 +144,13 @@ test.each([
   );
   lines.push(await printed.promise);
   await settle();
+  const outcome = done.catch(({ message }) => lines.push(`error: ${message}`));
   children[0]!.exit();
   await until("the end is reported", async () => lines.some((line) => line.includes("ended")));
   listeners.get("SIGINT")!();
-  expect(await isPending(done)).toBe(names.length > 1);
+  expect(await isPending(outcome)).toBe(names.length > 1);
   children[1]?.exit();
-  await done;
+  await outcome;
   expect(lines.join("\n").replaceAll(root, "")).toMatchSnapshot();
 });
 
