@@ -153,8 +153,16 @@ async function forget(context: OperatorContext, req: Request, res: Response): Pr
 async function drain(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const given = await operation(context, req, res);
   // A request that was meant to cancel, or to drain another node, must not drain this one.
-  assertKnown("field", Object.keys(given), ["secret", "cancel", "waited_ms"]);
-  for (const field of ["cancel", "uuid"]) refuseInQuery(req, field);
+  assertKnown("field", Object.keys(given), ["secret", "cancel", "waited_ms", "node"]);
+  for (const field of ["cancel", "uuid", "node"]) refuseInQuery(req, field);
+  if (given["node"] !== undefined && given["node"] !== context.cluster.uuid) {
+    const { uuid, baseUrl } = context.cluster;
+    const advice = "Send it to the node that is meant, and not to a load balancer";
+    throw new CaskError(
+      "BAD_REQUEST",
+      `this request is for another node, but has reached ${uuid} at ${baseUrl}. ${advice}`,
+    );
+  }
   const cancel = String(given["cancel"] ?? "false");
   if (cancel !== "true" && cancel !== "false") throw new CaskError("BAD_REQUEST", "cancel: expected true or false");
   const waitedMs = parseWaitedMs(given["waited_ms"]);

@@ -40,7 +40,7 @@ export function operations(status: Status): Html {
 <h2>Maintenance</h2>
 <form method="post">
 <div>${gone.map(forgetButton)}</div>
-${(members.length > 0 || repair.drain.state !== "no") && drainButton(repair.drain.state)}
+${(members.length > 0 || repair.drain.state !== "no") && drainButton(repair.drain.state, status.node.uuid)}
 <details><summary>Pause background work on this node</summary>
 <table class="cards">
 <thead><tr><th>Name</th><th>State</th><th>Action</th><th>What it does</th><th>Last error</th></tr></thead>
@@ -61,11 +61,12 @@ function workerRow({ name, state, lastError }: WorkerStatus): Html {
 <td>${WORK[name] ?? ""}</td><td data-label="Last error">${lastError}</td></tr>`;
 }
 
-function drainButton(state: Status["repair"]["drain"]["state"]): Html {
+/** The button names its node, because a load balancer may send the form, or its repetition, to another one. */
+function drainButton(state: Status["repair"]["drain"]["state"], uuid: string): Html {
   if (state === "no")
     return html`<details><summary>Drain this node before you shut it down</summary>
 <p>The node becomes read-only and moves its blobs to other nodes. This page says when it can be shut down.</p>
-<button formaction="${pathTo("drain")}">Drain this node</button></details>`;
+<button formaction="${pathTo("drain")}" name="node" value="${uuid}">Drain this node</button></details>`;
   return html`<p><button formaction="${pathTo("drain")}" name="cancel" value="true">Cancel draining</button> The node accepts new blobs again.</p>`;
 }
 

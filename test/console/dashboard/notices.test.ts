@@ -444,7 +444,7 @@ describe("the buttons", () => {
   });
 
   test("start or cancel a drain, and no text field lets Enter press one of them", () => {
-    expect(operations(statusOf()).text).toContain('<button formaction="/drain/">');
+    expect(operations(statusOf()).text).toContain('<button formaction="/drain/" name="node" value="');
     const { text } = operations(statusOf({ repair: { drain: { state: "draining" } } }));
     expect(text).toContain('formaction="/drain/" name="cancel" value="true"');
     expect(text).not.toContain("<input");
