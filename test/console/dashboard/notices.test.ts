@@ -444,7 +444,7 @@ describe("the buttons", () => {
   });
 
   test("start or cancel a drain, and no text field lets Enter press one of them", () => {
-    expect(operations(statusOf()).text).toContain('<button formaction="/drain/">');
+    expect(operations(statusOf()).text).toContain('<button formaction="/drain/" name="node" value="');
     const { text } = operations(statusOf({ repair: { drain: { state: "draining" } } }));
     expect(text).toContain('formaction="/drain/" name="cancel" value="true"');
     expect(text).not.toContain("<input");
@@ -479,8 +479,13 @@ test.each<[string, Said, number]>([
   ],
   [
     "a zone for each replica",
-    { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left", draining: true })] },
+    { node: { zone: "a" }, members: [member({ zone: "b" }), member({ state: "left", draining: true, drained: true })] },
     0,
+  ],
+  [
+    "a member that was stopped before its drain was complete",
+    { members: [member({}), member({}), member({ state: "left", draining: true })] },
+    1,
   ],
   ["a stopped member", { members: [member({}), member({}), member({ state: "left" })] }, 1],
   [

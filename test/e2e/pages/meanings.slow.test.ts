@@ -16,6 +16,14 @@ async function savePublicPrefix(prefix: string): Promise<void> {
   await site.submit("Save Public access");
 }
 
+/** Returns the question about the latest version of the object `a`. */
+async function askToDeleteLatestVersion(): Promise<string> {
+  await site.open("?details=a");
+  const button = site.button(/^Delete the version/).first();
+  await Promise.all([site.page.waitForEvent("load"), button.click()]);
+  return site.page.getByRole("alert").innerText();
+}
+
 async function searchFor(text: string): Promise<void> {
   await site.page.getByRole("searchbox").fill(text);
   await site.submit("Search");
@@ -75,6 +83,33 @@ async function searchFor(text: string): Promise<void> {
       expect(await site.isPublic("a")).toBe(true);
     });
 
+    test("deleting a private version that covers one without an ACL, in a public bucket", async () => {
+      await openSetting(site, "Public access");
+      await site.page.getByLabel("Public read", { exact: true }).check();
+      await site.submit("Save Public access");
+      await site.s3("PUT ?versioning", VERSIONING);
+      await site.s3("PUT /a", "first");
+      await site.s3("PUT /a", "second");
+      await site.s3("PUT /a?acl", "", { "x-amz-acl": "private" });
+      expect(await askToDeleteLatestVersion()).toContain("That makes the object public");
+      expect(await site.isPublic("a")).toBe(false);
+      await site.submit("Delete version");
+      expect(await site.isPublic("a")).toBe(true);
+    });
+
+    test.each([
+      ["public-read", true],
+      ["private", false],
+    ])("deleting the version that covers one with the ACL %s", async (acl, becomesPublic) => {
+      await site.s3("PUT ?versioning", VERSIONING);
+      await site.s3("PUT /a", "first", { "x-amz-acl": acl });
+      await site.s3("PUT /a", "second");
+      const question = await askToDeleteLatestVersion();
+      expect(question.includes("That makes the object public")).toBe(becomesPublic);
+      await site.submit("Delete version");
+      expect(await site.isPublic("a")).toBe(becomesPublic);
+    });
+
     test("restoring a version into a bucket that has been deleted since", async () => {
       await site.put("a");
       await site.s3("DELETE /a");
@@ -85,6 +120,24 @@ async function searchFor(text: string): Promise<void> {
       expect((await site.s3("HEAD")).status).toBe(404);
       await site.submit("Restore");
       expect(await site.keys()).toEqual(["a"]);
+    });
+
+    test("restoring a folder in which a public object was deleted earlier", async () => {
+      await site.s3("PUT /f/leak", "secret", { "x-amz-acl": "public-read" });
+      await site.put("f/a", "f/later");
+      for (const key of ["f/leak", "f/a"]) await site.s3(`DELETE /${key}`);
+      await site.open("?deleted");
+      await site.button("Restore the folder f/").click();
+      await site.see("Public afterwards, by the ACL of that time: f/leak.");
+      await site.button("Cancel").click();
+      expect(await site.keys()).toEqual(["f/later"]);
+
+      await site.button("Restore the folder f/").click();
+      await site.button("Restore 2 objects").waitFor();
+      await site.s3("DELETE /f/later");
+      await site.button("Restore 2 objects").click();
+      await site.see("Restored 2 objects.");
+      expect(await site.keys()).toEqual(["f/a", "f/leak"]);
     });
 
     test("a tag without a key", async () => {
@@ -158,6 +211,7 @@ async function searchFor(text: string): Promise<void> {
       expect(await rowNames()).toEqual(["f/cat"]);
       await site.open("?deleted");
       await site.button("Restore the folder f/").click();
+      await site.button("Restore 2 objects").click();
       await site.see("Restored 2 objects.");
       expect(await site.keys()).toEqual(["f/cat", "f/g/dog", "live-cat"]);
     });
@@ -196,6 +250,17 @@ async function searchFor(text: string): Promise<void> {
       await page.goto(site.nodes[1]!.url + path);
       expect(await page.locator("main").innerText()).toMatch(/^This link does not work\s+The link has expired/);
       await page.context().close();
+    });
+
+    test.each([
+      ["text/markdown", "text/markdown; charset=utf-8"],
+      ["text/plain; charset=iso-8859-1", "text/plain; charset=iso-8859-1"],
+      ["text/html", "text/html"],
+    ])("about the charset of a shared %s", async (stored, sent) => {
+      await site.s3("PUT /a", "text", { "content-type": stored });
+      const { path } = JSON.parse(await site.operate(`GET /files/${site.bucket}/?share=a&for=1h`));
+      const response = await fetch(site.nodes[0]!.url + path, { method: "HEAD" });
+      expect(response.headers.get("content-type")).toBe(sent);
     });
 
     test("behind the link to the metrics", async () => {
