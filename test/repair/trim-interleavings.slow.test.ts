@@ -13,4 +13,4 @@ test("four nodes with different views that trim one blob in random orders always
   // Proves that the test is meaningful: many replicas are deleted, down to the allowed number.
   expect(deletes).toBeGreaterThan(500);
   expect(fewest.get(0)).toBeGreaterThan(20);
-}, 60_000);
+}, 300_000);

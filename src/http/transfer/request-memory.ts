@@ -277,7 +277,7 @@ export function holdReplica(req: Request, sizeBytes = Number.POSITIVE_INFINITY):
   const begunMs = clock.nowMs();
   const turn = holdMemory(req, use, Math.min(sizeBytes, REPLICA_BYTES), { isStalled, cancel: () => req.destroy() });
   return turn?.catch((error: unknown) => {
-    // Slow transfers are no burst. At most one queue of requests gets here at a time, and there is room for that.
+    // Slow transfers are no burst. They go on uncharged, one queue for each wait, until the container is short.
     const hasWaitedInVain = clock.nowMs() - begunMs >= WAIT_MAX_MS;
     if (!hasWaitedInVain || isContainerShort()) throw error;
     return () => undefined;

@@ -1,3 +1,4 @@
+import { EventEmitter } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { queryIn } from "../../../../src/access/route-questions.ts";
 import { answerBucket } from "../../../../src/api/objects/list-objects.ts";
@@ -6,6 +7,7 @@ import { silentLogger } from "../../../../src/core/log.ts";
 import { Seals } from "../../../../src/iam/seal.ts";
 import { buildAccess } from "../../../../src/node/access.ts";
 import { routeAt } from "../../../../src/protocol/routes.ts";
+import { Actions } from "../../../../src/serving/actions.ts";
 import type { ObjectApiContext } from "../../../../src/serving/context.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
@@ -33,6 +35,14 @@ const CONFIG = {
 /** Shared by all nodes, because deriving the key is slow on purpose. */
 const SEALS = new Seals([CONFIG.CASK_CLUSTER_SECRET], new SeededRandom(1));
 
+/** A real stream would end in a later tick of the process, which the simulated clock does not wait for. */
+function emptyBody(): EventEmitter {
+  const body = new EventEmitter();
+  return body.on("newListener", (event) => {
+    if (event === "end") queueMicrotask(() => body.emit("end"));
+  });
+}
+
 export type Front = ReturnType<typeof openFront>;
 
 /** The production code for authentication, authorization and `/files/`, above a simulated node and without sockets. */
@@ -52,12 +62,14 @@ export function openFront(node: NamesNode, { random }: World) {
     ({ size: async () => 1, open: async () => ({ kind: "whole", bytes: Buffer.alloc(1), sizeBytes: 1 }) }) as never;
   const { access, logins } = guards;
   const others = { metrics: { uploads: { inc: () => undefined } }, multipart: { abortAll: async () => undefined } };
-  const context = { objects, access, clock, maxUploadBytes: 1, ...others } as unknown as ObjectApiContext;
+  const actions = new Actions({ access, cluster: parts.members.cluster, clock, random });
+  const limits = { maxUploadBytes: 1, readTimeoutMs: 60_000 };
+  const context = { objects, access, actions, clock, ...limits, ...others } as unknown as ObjectApiContext;
 
   /** Takes the steps of `createRequestHandler`. Rejects with the error that the client would get. */
   const send = async (request: string, headers: Headers) => {
     const [method, url = ""] = request.split(" ");
-    const req = { method, url, headers: { ...headers }, socket: {} } as IncomingMessage;
+    const req = Object.assign(emptyBody(), { method, url, headers: { ...headers }, socket: {} }) as IncomingMessage;
     const answer = { headers: {} as Headers, body: "" };
     const res = {
       req,
