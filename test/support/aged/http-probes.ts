@@ -110,6 +110,7 @@ const PEER_PROBES = [
   peer(`GET /local/${BLOB_HASH}/`),
   peer(`DELETE /local/sha1:${hash("sha1", "a blob that was never stored")}/`),
   peer(`POST ${PATH.has}`, { body: { keys: [BLOB_HASH] } }),
+  peer(`POST ${PATH.action}`, { body: { digest: "unknown" } }),
   peer(`POST ${PATH.uploads}`, { body: {} }),
   peer(`POST ${PATH.cleanUp}`, { body: { step: "begin", olderThanMs: 0, members: "" } }),
   peer(`POST ${PATH.describe}`, { body: { keys: [BLOB_HASH] } }),

@@ -37,9 +37,10 @@ export class Section {
     return this.firstWith(words, this.blocks);
   }
 
-  /** Returns the first line of a code block, or else the first code in the text, that contains these words. */
+  /** Returns the first command of a code block, or else the first code in the text, that contains these words. */
   command(words: string): string {
-    const lines = this.blocks.flatMap((block) => block.split("\n")).map((line) => line.trim().replace(/^\$ /, ""));
+    const joined = this.blocks.map((block) => block.replaceAll("\\\n", " "));
+    const lines = joined.flatMap((block) => block.split("\n")).map((line) => line.trim().replace(/^\$ /, ""));
     return this.firstWith(words, [...lines, ...this.inline]);
   }
 
