@@ -59,7 +59,9 @@ describe("the pages about files", () => {
 
   test("show deleted files with the way to restore them, and lead to the next page", async () => {
     const deleted = await page("/files/docs/?deleted");
-    expect(deleted).toMatch(/data-bucket="docs".*<tr data-name="a%2Fgone">.*<button name="restore"/s);
+    expect(deleted).toMatch(
+      /data-bucket="docs".*<tr data-name="a%2Fgone" data-version="[0-9a-f]{32}">.*<button name="restore"/s,
+    );
     expect(deleted).not.toContain('name="delete"');
     expect(await page("/files/docs/?limit=1")).toContain('<a href="?limit=1&amp;after=a%2F&amp;rank=0">Next page</a>');
   });

@@ -258,8 +258,12 @@ async function restore(exchange: ObjectExchange, location: ObjectLocation, id: s
   answerStored(exchange.res, await restoreEarlier(exchange, location, id));
 }
 
+/** The console names the version in `Cask-Version`, because a later upload of the same content has the same ETag. */
 async function deleteObject({ context, req, res }: ObjectExchange, { bucket, name }: ObjectLocation): Promise<void> {
-  const expected = await expectedBy(context.objects, { bucket, name }, req.headers);
+  const versionId = req.headers["cask-version"];
+  const conditions = versionId === undefined ? req.headers : { "if-match": "*", ...req.headers };
+  const isMeant = versionId === undefined ? undefined : ({ id }: ObjectVersion) => id === versionId;
+  const expected = await expectedBy(context.objects, { bucket, name }, conditions, isMeant);
   if (!(await context.objects.remove(bucket, name, expected, context.access.keyFor(req)?.name)))
     throw noSuchObject(bucket);
   res.writeHead(204).end();

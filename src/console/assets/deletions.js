@@ -3,14 +3,13 @@ import { messageOf } from "../../core/errors.ts";
 import { button, folder, message, refresh, say } from "./list.js";
 import { formatObjects, namesOf } from "./object-counts.js";
 import {
-  deletedBelow,
-  filesBelow,
   pathOf,
   REQUESTS_CONCURRENCY,
   RESTORE_MAX_MS,
   send,
   sendPatiently,
   statusOf,
+  versionsBelow,
 } from "./requests.js";
 
 /** @import { Entry } from "./list.js" */
@@ -31,7 +30,7 @@ function inTurn(work) {
   last = last.then(work).finally(() => activeCount--);
 }
 
-/** Deletes objects, and all objects below folders. Undo restores exactly these. @param {Entry[]} entries */
+/** Deletes objects, and all objects below folders. Undo restores exactly these versions. @param {Entry[]} entries */
 export function remove(entries) {
   inTurn(async () => {
     const task = new Task("Deleting");
@@ -41,21 +40,26 @@ export function remove(entries) {
       (error) => `${task.problemOf(error)} `,
     );
     await refresh(); // before the message, which people see as the end
-    const { done, changed } = task;
+    const { done, changed, unclaimed } = task;
     const spared =
       changed.length > 0 ? `Not deleted, because changed since the page was loaded: ${shown(changed)}. ` : "";
+    const leftOut =
+      unclaimed.length > 0
+        ? `Deleted, but perhaps by another client, so only Deleted objects can restore: ${shown(unclaimed)}. `
+        : "";
+    const exceptions = problem + spared + leftOut;
     if (done.length > 0)
       say(
-        `${problem}${spared}Deleted ${shown(done)}. `,
+        `${exceptions}Deleted ${shown(done)}. `,
         button("Undo", () => restore(done)),
       );
-    else say(problem + spared || "The objects were deleted already.");
+    else say(exceptions || "The objects were deleted already.");
   });
 }
 
 /**
  * Asks before it restores the deleted objects below a folder, because some may have been deleted on purpose. It then
- * restores exactly those that it has counted.
+ * restores exactly the versions that it has counted.
  *
  * @param {Entry} entry
  */
@@ -65,8 +69,8 @@ export function restoreFolder(entry) {
     /** @type {(Entry & { isPublic: boolean })[]} */
     const files = [];
     try {
-      for await (const { name, acl } of deletedBelow(entry, task.onWait)) {
-        files.push({ bucket: entry.bucket, name, isPublic: acl === "public-read" });
+      for await (const { name, version_id: versionId, acl } of versionsBelow(entry, "deleted", task.onWait)) {
+        files.push({ bucket: entry.bucket, name, versionId, isPublic: acl === "public-read" });
         task.onWait(formatObjects(files.length));
       }
     } catch (error) {
@@ -117,7 +121,9 @@ export function restore(files) {
 async function* filesOf(entries, onWait) {
   yield* entries.filter(({ isFolder }) => !isFolder);
   for (const each of entries.filter(({ isFolder }) => isFolder)) {
-    for await (const { name } of filesBelow(each, onWait)) yield { bucket: each.bucket, name };
+    for await (const { name, version_id: versionId } of versionsBelow(each, "current", onWait)) {
+      yield { bucket: each.bucket, name, versionId };
+    }
   }
 }
 
@@ -127,6 +133,8 @@ class Task {
   done = [];
   /** The objects that were not deleted, because they are no longer those that their rows show. @type {Entry[]} */
   changed = [];
+  /** The objects that a repeated request found deleted, while no node knew who had done that. @type {Entry[]} */
+  unclaimed = [];
   /** Why the last object was not restored. */
   skipped = "";
   stopping = new AbortController();
@@ -147,18 +155,41 @@ class Task {
 
   /** @param {Entry} file */
   async remove(file) {
-    const headers = file.etag === undefined ? {} : { "if-match": `"${file.etag}"` };
+    const headers = {
+      ...(file.versionId !== undefined && { "cask-version": file.versionId }),
+      ...(file.etag !== undefined && { "if-match": `"${file.etag}"` }), // nodes of 0.10 check only this
+    };
     const refusal = await this.send(pathOf(file), { method: "DELETE", headers });
     if (!refusal) return this.noteDone(file);
     if (statusOf(refusal.error) === 412 && !(await isAbsent(file))) this.changed.push(file);
-    else if (refusal.mayBeDone) this.noteDone(file);
+    else if (refusal.mayBeDone) this.unclaimed.push(file);
   }
 
-  /** @param {Entry} file */
+  /**
+   * Restores a version by its id. The last deleted version of its key may be that of another client, and public.
+   *
+   * @param {Entry} file
+   */
   async restore(file) {
-    const refusal = await this.send(`${pathOf(file)}?undelete`, { method: "POST", silenceMs: RESTORE_MAX_MS });
-    if (!refusal || (refusal.mayBeDone && statusOf(refusal.error) === 412)) this.noteDone(file);
-    else this.skipped = `${shown([file])}: ${messageOf(refusal.error)}.`;
+    if (file.versionId === undefined) {
+      return this.skip(file, "a node of an older release has not named its version, so use cask undelete");
+    }
+    const url = `${pathOf(file)}?${new URLSearchParams({ restore: file.versionId })}`;
+    const headers = { "if-none-match": "*" };
+    const refusal = await this.send(url, { method: "POST", headers, silenceMs: RESTORE_MAX_MS });
+    if (!refusal) this.noteDone(file);
+    else if (statusOf(refusal.error) !== 412) this.skip(file, messageOf(refusal.error));
+    else if (refusal.mayBeDone)
+      this.skip(file, "its key is in use again, perhaps because an earlier attempt succeeded");
+    else this.skip(file, "there is a newer object with this key");
+  }
+
+  /**
+   * @param {Entry} file
+   * @param {string} reason why it was not restored
+   */
+  skip(file, reason) {
+    this.skipped = `${shown([file])}: ${reason}.`;
   }
 
   /**

@@ -4,7 +4,14 @@ import { FROM_SCRIPT } from "./requests.js";
 import { showLocalTimes } from "./times.js";
 import { change } from "./update.js";
 
-/** @typedef {{ bucket: string, name: string, isFolder?: boolean, etag?: string | undefined }} Entry */
+/**
+ * @typedef {object} Entry
+ * @property {string} bucket
+ * @property {string} name
+ * @property {boolean} [isFolder]
+ * @property {string | undefined} [etag]
+ * @property {string | undefined} [versionId] Missing for a folder, and if a node of 0.10 has listed the object.
+ */
 
 const list = document.getElementById("files");
 export const message = document.getElementById("message");
@@ -48,7 +55,8 @@ export function entryAt(element) {
   const row = element.closest("tr");
   const name = decodeURIComponent(row?.dataset["name"] ?? "");
   const bucket = row?.closest("table")?.dataset["bucket"] ?? "";
-  return { bucket, name, isFolder: row?.className === "folder", etag: row?.dataset["etag"] };
+  const isFolder = row?.className === "folder";
+  return { bucket, name, isFolder, etag: row?.dataset["etag"], versionId: row?.dataset["version"] };
 }
 
 function boxes() {

@@ -209,25 +209,25 @@ export class PageRequests extends NodeRequests {
   }
 }
 
-/**
- * @param {{ bucket: string, name: string }} folder
- * @param {(reason: string) => void} [onWait] see `PageRequests`
- */
-export function filesBelow({ bucket, name }, onWait) {
-  return new Bucket(new PageRequests(onWait), bucket).list({ prefix: name });
+/** @param {{ bucket: string, name: string }} folder */
+export function filesBelow({ bucket, name }) {
+  return new Bucket(new PageRequests(), bucket).list({ prefix: name });
 }
 
 /**
- * Yields the deleted objects below a folder that can be restored.
+ * Yields the current objects below a folder, or the deleted ones that can be restored. Nodes of 0.10 leave out
+ * `version_id`.
  *
  * @param {{ bucket: string, name: string }} folder
+ * @param {"current" | "deleted"} kind
  * @param {(reason: string) => void} onWait
- * @returns {AsyncGenerator<{ name: string, acl?: string }>}
+ * @returns {AsyncGenerator<{ name: string, version_id?: string, acl?: string }>}
  */
-export async function* deletedBelow({ bucket, name }, onWait) {
+export async function* versionsBelow({ bucket, name }, kind, onWait) {
+  const headers = { "cask-listing": "version_id" };
   for (let after = ""; after !== null;) {
-    const query = new URLSearchParams({ deleted: "", prefix: name, after });
-    const page = JSON.parse(await sendPatiently(`/files/${bucket}/?${query}`, {}, onWait));
+    const query = new URLSearchParams({ ...(kind === "deleted" && { deleted: "" }), prefix: name, after });
+    const page = JSON.parse(await sendPatiently(`/files/${bucket}/?${query}`, { headers }, onWait));
     yield* page.files;
     after = page.next;
   }

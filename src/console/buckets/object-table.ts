@@ -28,12 +28,14 @@ interface ListedObject extends Pick<ObjectVersion, "sizeBytes">, Pick<ObjectDeta
   readonly modifiedMs: number;
   /** Lets a deletion spare an object that has been replaced since the page was loaded. */
   readonly etag?: string;
+  /** Lets the page delete and restore exactly this version. */
+  readonly versionId?: string;
 }
 
 export function entryOf(version: ObjectVersion): TableEntry {
-  const { name, sizeBytes, details } = version;
+  const { id, name, sizeBytes, details } = version;
   const { modifiedMs, type, acl } = details;
-  return { name, object: { sizeBytes, modifiedMs, type, acl, etag: etagOf(version) } };
+  return { name, object: { sizeBytes, modifiedMs, type, acl, etag: etagOf(version), versionId: id } };
 }
 
 export interface ObjectTable {
@@ -108,8 +110,9 @@ function row({ name, object }: TableEntry, table: ObjectTable): Html {
   const nameCell = html`<th scope="row">${isDeleted ? shown : link}${objectBadge(reach)}</th>`;
   const attributeCells = html`<td>${formatBytes(object.sizeBytes)}</td><td>${time(object.modifiedMs, isDeleted ? "seconds" : "minutes")}</td>`;
   const etag = !isDeleted && object.etag !== undefined && html` data-etag="${object.etag}"`;
+  const version = mayWrite && object.versionId !== undefined && html` data-version="${object.versionId}"`;
   const actionCell = html`<td>${isDeleted ? change : menu(shown, [reading, change])}</td>`;
-  return html`<tr data-name="${encoded}"${etag}>${box}${nameCell}${attributeCells}${actionCell}</tr>`;
+  return html`<tr data-name="${encoded}"${etag}${version}>${box}${nameCell}${attributeCells}${actionCell}</tr>`;
 }
 
 function folderBadge(reach: Reach | undefined): Html | false {

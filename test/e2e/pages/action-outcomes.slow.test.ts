@@ -21,6 +21,13 @@ function upload(name: string): Promise<void> {
     .setInputFiles({ name, mimeType: "text/plain", buffer: Buffer.from("héllo") });
 }
 
+/** Leaves a public object of another client as the last deleted version of the key. */
+async function publishAndDelete(key: string): Promise<void> {
+  await site.s3(`PUT /${key}`, "theirs", { "x-amz-acl": "public-read" });
+  expect(await site.isPublic(key)).toBe(true);
+  await site.s3(`DELETE /${key}`);
+}
+
 /** Opens the history at a time after which one object was deleted, one replaced and one added. */
 async function askForRollback(): Promise<void> {
   await site.put("deleted", "replaced");
@@ -125,6 +132,75 @@ async function askForRollback(): Promise<void> {
     await site.button("Delete selected").click();
     await site.see("Not deleted, because changed since the page was loaded: replaced. Deleted mine.");
     expect(await site.keys()).toEqual(["replaced"]);
+  });
+
+  test.each(firstOrAll(1, ["f/", "a"]))(
+    "Undo of %s restores the deleted version, and not one that another client has deleted since",
+    async (row) => {
+      const key = row === "f/" ? "f/a" : row;
+      await site.put(key);
+      await site.open();
+      site.proxy.loseNextResponse();
+      await remove(row);
+      await site.see(`Deleted ${key}.`);
+      await publishAndDelete(key);
+      await site.button("Undo").click();
+      await site.see(`Restored ${key}.`);
+      expect(await site.read(`/${key}`)).toBe(key);
+      expect(await site.isPublic(key)).toBe(false);
+    },
+  );
+
+  test("a folder's Restore brings back the versions that it has counted", async () => {
+    await site.put("f/a");
+    await site.s3("DELETE /f/a");
+    await site.open("?deleted");
+    await site.button("Restore the folder f/").click();
+    await site.button("Restore 1 object").waitFor();
+    await publishAndDelete("f/a");
+    await site.button("Restore 1 object").click();
+    await site.see("Restored f/a.");
+    expect(await site.read("/f/a")).toBe("f/a");
+    expect(await site.isPublic("f/a")).toBe(false);
+  });
+
+  test("Undo names an object whose key is in use again, and leaves the newer one", async () => {
+    await site.put("a");
+    await site.open();
+    await remove("a");
+    await site.see("Deleted a.");
+    await site.s3("PUT /a", "theirs");
+    await site.button("Undo").click();
+    await site.see("Not restored: a. a: there is a newer object with this key.");
+    expect(await site.read("/a")).toBe("theirs");
+  });
+
+  test("Undo leaves out what another client has deleted before a request was repeated", async () => {
+    await site.put("mine", "theirs");
+    await site.open();
+    await site.page.route(
+      /\/theirs$/,
+      async (route) => {
+        await site.s3("DELETE /theirs");
+        await route.abort();
+      },
+      { times: 1 },
+    );
+    await site.field("Select all").check();
+    await site.button("Delete selected").click();
+    await site.see(/perhaps by another client.*: theirs\. Deleted mine\./);
+    await site.button("Undo").click();
+    await site.see("Restored mine.");
+    expect(await site.keys()).toEqual(["mine"]);
+  });
+
+  test("a deletion spares a newer version that has the same content", async () => {
+    await site.put("a");
+    await site.open();
+    await site.put("a");
+    await remove("a");
+    await site.see("Not deleted, because changed since the page was loaded: a.");
+    expect(await site.keys()).toEqual(["a"]);
   });
 
   test("an upload creates a bucket only if the page has said so", async () => {
