@@ -446,7 +446,7 @@ const operatorPaths = {
       "drainNode",
       "Move all replicas to other nodes",
       textResponse,
-      form({ ...secret, cancel: text, waited_ms: text }),
+      form({ ...secret, cancel: text, waited_ms: text, node: text }),
     ),
   },
   [openApiPath("retire")]: {
@@ -481,7 +481,7 @@ const operatorPaths = {
   },
   [openApiPath("workers")]: {
     parameters: [inPath("name"), inPath("action", { type: "string", enum: ["pause", "resume"] })],
-    post: operation("switchWorker", "Pause or resume background work", textResponse, form(secret)),
+    post: operation("switchWorker", "Pause or resume background work", textResponse, form({ ...secret, node: text })),
   },
 };
 

@@ -154,15 +154,8 @@ async function drain(context: OperatorContext, req: Request, res: Response): Pro
   const given = await operation(context, req, res);
   // A request that was meant to cancel, or to drain another node, must not drain this one.
   assertKnown("field", Object.keys(given), ["secret", "cancel", "waited_ms", "node"]);
-  for (const field of ["cancel", "uuid", "node"]) refuseInQuery(req, field);
-  if (given["node"] !== undefined && given["node"] !== context.cluster.uuid) {
-    const { uuid, baseUrl } = context.cluster;
-    const advice = "Send it to the node that is meant, and not to a load balancer";
-    throw new CaskError(
-      "BAD_REQUEST",
-      `this request is for another node, but has reached ${uuid} at ${baseUrl}. ${advice}`,
-    );
-  }
+  for (const field of ["cancel", "uuid"]) refuseInQuery(req, field);
+  assertMeantForThisNode(context, req, given);
   const cancel = String(given["cancel"] ?? "false");
   if (cancel !== "true" && cancel !== "false") throw new CaskError("BAD_REQUEST", "cancel: expected true or false");
   const waitedMs = parseWaitedMs(given["waited_ms"]);
@@ -174,6 +167,18 @@ async function drain(context: OperatorContext, req: Request, res: Response): Pro
   const doubt = isDone ? await doubtAboutDrain(context, own, waitedMs) : null;
   const progress = { ...drain.status(), ...(doubt !== null && { state: "draining", text: doubt }) };
   answerForm(req, res, { text: progress.text, json: progress });
+}
+
+/** Refuses a request whose field `node` has the UUID of another node, as happens behind a load balancer. */
+function assertMeantForThisNode({ cluster }: OperatorContext, req: Request, given: Record<string, unknown>): void {
+  refuseInQuery(req, "node");
+  const { uuid, baseUrl } = cluster;
+  if (given["node"] === undefined || given["node"] === uuid) return;
+  const advice = "Send it to the node that is meant, and not to a load balancer";
+  throw new CaskError(
+    "BAD_REQUEST",
+    `this request is for another node, but has reached ${uuid} at ${baseUrl}. ${advice}`,
+  );
 }
 
 /** Retires the given `machine`, and responds with the progress. `force=true` accepts a loss of data. */
@@ -188,7 +193,7 @@ async function retire(context: OperatorContext, req: Request, res: Response): Pr
 
 /** `POST /workers/<name>/pause/` or `…/resume/` with `secret`. */
 async function switchWorker(context: OperatorContext, req: Request, res: Response): Promise<void> {
-  await operation(context, req, res);
+  assertMeantForThisNode(context, req, await operation(context, req, res));
   const { name, action } = req.params;
   const worker = context.workers.find((each) => each.name === name);
   if (!worker || (action !== "pause" && action !== "resume")) {

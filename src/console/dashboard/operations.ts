@@ -30,7 +30,10 @@ const WORK: Readonly<Record<string, string>> = {
 
 type WorkerStatus = Status["workers"][number];
 
-/** Renders the maintenance section. The node asks for the secret the first time that a button is pressed. */
+/**
+ * Renders the maintenance section. The node asks for the secret the first time that a button is pressed. The form names
+ * its node, because a load balancer may send it, or its repetition, to another one.
+ */
 export function operations(status: Status): Html {
   const { workers, repair, members } = status;
   const gone = members.filter(({ state }) => state === "dead" || state === "left");
@@ -38,9 +41,9 @@ export function operations(status: Status): Html {
   return html`
 <section id="operations">
 <h2>Maintenance</h2>
-<form method="post">
+<form method="post"><input type="hidden" name="node" value="${status.node.uuid}">
 <div>${gone.map(forgetButton)}</div>
-${(members.length > 0 || repair.drain.state !== "no") && drainButton(repair.drain.state, status.node.uuid)}
+${(members.length > 0 || repair.drain.state !== "no") && drainButton(repair.drain.state)}
 <details><summary>Pause background work on this node</summary>
 <table class="cards">
 <thead><tr><th>Name</th><th>State</th><th>Action</th><th>What it does</th><th>Last error</th></tr></thead>
@@ -61,12 +64,11 @@ function workerRow({ name, state, lastError }: WorkerStatus): Html {
 <td>${WORK[name] ?? ""}</td><td data-label="Last error">${lastError}</td></tr>`;
 }
 
-/** The button names its node, because a load balancer may send the form, or its repetition, to another one. */
-function drainButton(state: Status["repair"]["drain"]["state"], uuid: string): Html {
+function drainButton(state: Status["repair"]["drain"]["state"]): Html {
   if (state === "no")
     return html`<details><summary>Drain this node before you shut it down</summary>
 <p>The node becomes read-only and moves its blobs to other nodes. This page says when it can be shut down.</p>
-<button formaction="${pathTo("drain")}" name="node" value="${uuid}">Drain this node</button></details>`;
+<button formaction="${pathTo("drain")}">Drain this node</button></details>`;
   return html`<p><button formaction="${pathTo("drain")}" name="cancel" value="true">Cancel draining</button> The node accepts new blobs again.</p>`;
 }
 

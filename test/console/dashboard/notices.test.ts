@@ -444,10 +444,10 @@ describe("the buttons", () => {
   });
 
   test("start or cancel a drain, and no text field lets Enter press one of them", () => {
-    expect(operations(statusOf()).text).toContain('<button formaction="/drain/" name="node" value="');
+    expect(operations(statusOf()).text).toContain('<button formaction="/drain/">');
     const { text } = operations(statusOf({ repair: { drain: { state: "draining" } } }));
     expect(text).toContain('formaction="/drain/" name="cancel" value="true"');
-    expect(text).not.toContain("<input");
+    expect(text.match(/<input[^>]*>/g)).toEqual([expect.stringContaining('type="hidden" name="node"')]);
   });
 
   test("remove members that are dead or left, and no others", () => {
