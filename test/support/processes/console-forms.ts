@@ -23,6 +23,7 @@ const TAGS = "<Tagging><TagSet><Tag><Key>other</Key><Value>1</Value></Tag></TagS
 const CORS =
   "<CORSConfiguration><CORSRule><AllowedOrigin>https://other.example</AllowedOrigin>" +
   "<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>";
+const PUBLIC_READ = { "x-amz-acl": "public-read" };
 const OWNERSHIP = "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>";
 
 export function blockOf(flag: string): string {
@@ -152,6 +153,31 @@ export function settingForms(site: ConsoleSite): FormCase[] {
       interfere: () => site.s3("PUT ?lifecycle", lifecycleOf({ "": 9 })),
     },
     {
+      name: "Remove a lifecycle rule",
+      async fill() {
+        await site.s3("PUT ?lifecycle", lifecycleOf({ "a/": 3, "b/": 5 }));
+        await openSetting(site, "Lifecycle rules");
+        return "Remove after-3";
+      },
+      says: "Saved.",
+      state: async () => (await site.read("?lifecycle")).match(/<Prefix>[^<]*/g),
+      effect: /^\["<Prefix>b\/"\]$/,
+      interfere: () => site.s3("PUT ?lifecycle", lifecycleOf({ "other/": 3, "b/": 5 })),
+    },
+    {
+      name: "Remove a CORS rule",
+      async fill() {
+        await site.s3("PUT ?cors", CORS.replace("other.example", "old.example"));
+        await openSetting(site, "CORS");
+        await site.field("Remove this rule").check();
+        return "Save CORS";
+      },
+      says: "Saved.",
+      state: () => site.read("?cors"),
+      effect: /NoSuchCORSConfiguration/,
+      interfere: () => site.s3("PUT ?cors", CORS),
+    },
+    {
       name: "bucket tags",
       async fill() {
         await openSetting(site, "Tags");
@@ -255,6 +281,18 @@ export function objectForms(site: ConsoleSite): FormCase[] {
       interfere: replace,
     },
     {
+      name: "Make private",
+      async fill() {
+        await site.s3("PUT /a.pdf", "first", PUBLIC_READ);
+        await site.open("?details=a.pdf");
+        return "Make private";
+      },
+      says: "Set the ACL to private.",
+      state: () => site.isPublic("a.pdf"),
+      effect: /false/,
+      interfere: () => site.s3("PUT /a.pdf", "other", PUBLIC_READ),
+    },
+    {
       name: "Restore a version",
       fill: () => openVersions().then(() => /^Restore the version/),
       says: "Restored that version.",
@@ -297,6 +335,17 @@ export function keyForms(site: ConsoleSite): FormCase[] {
     effect,
     interfere: () => site.operate("POST /keys/remove/", { name: site.bucket }).then(addKey),
   });
+  const changeKey = async (change: object) => {
+    await site.operate("POST /keys/change/", { name: site.bucket, ...change });
+    await site.page.reload();
+  };
+  const accountName = () => `${site.bucket}-account`;
+  const ofAccount = {
+    async state() {
+      const { keys } = JSON.parse(await site.operate("GET /keys/")) as { keys: { name: string }[] };
+      return keys.filter((key) => key.name === accountName()).map((key) => key.name);
+    },
+  };
   return [
     ofKey("Attach", "Detach", /"policies":\["/, async () => "Attach"),
     ofKey("Disable", "disabled", /"isDisabled":true/, async () => `Disable ${site.bucket}`),
@@ -304,6 +353,38 @@ export function keyForms(site: ConsoleSite): FormCase[] {
       await site.page.getByText("Delete…").click();
       return `Delete ${site.bucket}`;
     }),
+    ofKey("Detach", "None attached.", /^\[\{(?!.*readonly)/, async () => {
+      await changeKey({ change: "attach", policies: "readonly" });
+      return "Detach readonly";
+    }),
+    ofKey("Enable", "Disable bucket-", /^\[\{(?!.*"isDisabled":true)/, async () => {
+      await changeKey({ change: "disable" });
+      return `Enable ${site.bucket}`;
+    }),
+    {
+      ...ofKey("a new service account", "-account", /^\["[\w-]+-account"\]$/, async () => {
+        await site.page.getByText("New service account").click();
+        await site.page.getByLabel("Name", { exact: true }).fill(accountName());
+        await site.submit("Review access…");
+        return "Create access key";
+      }),
+      ...ofAccount,
+      refusal: "has changed since the review",
+    },
+    {
+      name: "Delete a service account",
+      async fill() {
+        await addKey();
+        await site.operate("POST /keys/", { name: accountName(), parent: site.bucket });
+        await site.open(`/keys/?name=${accountName()}`);
+        await site.page.getByText("Delete…").click();
+        return `Delete ${accountName()}`;
+      },
+      says: "Create an access key",
+      ...ofAccount,
+      effect: /^\[\]$/,
+      interfere: () => site.operate("POST /keys/change/", { name: accountName(), change: "disable" }),
+    },
   ];
 }
 
@@ -431,6 +512,18 @@ export function serviceForms(site: ConsoleSite): FormCase[] {
       says: "Saved.",
       state: async () => (await site.read("?notification")).match(/s3:Object\w+/g),
       effect: /^\["s3:ObjectCreated"\]$/,
+      interfere: () => site.s3("PUT ?notification", notification),
+    },
+    {
+      name: "Remove a notification",
+      async fill() {
+        await site.s3("PUT ?notification", notification.replace("ObjectRemoved", "ObjectCreated"));
+        await openSetting(site, "Bucket notifications");
+        return "Remove notification 1";
+      },
+      says: "Saved.",
+      state: async () => (await site.read("?notification")).match(/s3:Object\w+/g),
+      effect: /^null$/,
       interfere: () => site.s3("PUT ?notification", notification),
     },
     {
