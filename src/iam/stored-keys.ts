@@ -60,6 +60,9 @@ export interface ListedKey extends NewKey {
   readonly problem: string | null;
 }
 
+/** Gets the present state of an access key just before a change, and may throw to refuse that. */
+export type KeyCheck = (present: StoredKey) => void;
+
 interface KeyChanges extends Pick<NewKey, "isUser" | "endsMs"> {
   readonly account?: Pick<ServiceAccount, "policy" | "label" | "description">;
 }
@@ -350,12 +353,16 @@ export class StoredKeys {
     );
   }
 
-  /** Resolves when no node accepts the key, also none that is cut off. Returns false if there was none. */
-  async remove(name: string): Promise<boolean> {
+  /**
+   * Resolves when no node accepts the key, also none that is cut off. Returns false if there was none. `check` gets the
+   * very row that is then removed.
+   */
+  async remove(name: string, check?: KeyCheck): Promise<boolean> {
     const { view, clock } = this.options;
     const isCurrent = await this.renewLease();
     const row = this.rows.named(name);
     if (row) {
+      check?.(row);
       // The key may be stolen, so it is removed here even if too few nodes respond.
       await this.rows.remove(row, this.options.metastore.clock.wallMs());
     } else if (this.isConfigured(name)) {
@@ -422,8 +429,12 @@ export class StoredKeys {
     if (!exists) throw new CaskError("DONT_KNOW", `the key ${former.name} was removed meanwhile: try again`);
   }
 
-  setDisabled(name: string, isDisabled: boolean): Promise<void> {
-    return this.restrict(name, (rows, { id }) => rows.setDisabled(id, isDisabled));
+  /** `check` runs while this node changes no other key or policy. */
+  setDisabled(name: string, isDisabled: boolean, check?: KeyCheck): Promise<void> {
+    return this.restrict(name, (rows, key) => {
+      check?.(key);
+      return rows.setDisabled(key.id, isDisabled);
+    });
   }
 
   /** Like `change`, for the status or the policies of a key. */

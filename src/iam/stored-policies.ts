@@ -11,7 +11,7 @@ import type { Statement } from "./policy/evaluate.ts";
 import { withIamFieldNames } from "./policy/field-names.ts";
 import { markedForMinio, unmarked } from "./policy/minio.ts";
 import { claimsIn, variablesOf } from "./policy/variables.ts";
-import type { StoredKeys } from "./stored-keys.ts";
+import type { KeyCheck, StoredKeys } from "./stored-keys.ts";
 
 export const POLICIES_MAX_COUNT = 1_000;
 
@@ -137,9 +137,12 @@ export class StoredPolicies {
    * are attached first and detached last, and nothing is detached before everything is attached. A policy that only
    * allows is then never in effect without those that limit it. Policies that each have a Deny are in no particular
    * order among themselves.
+   *
+   * `check` runs while this node changes no other key or policy.
    */
-  attach(key: string, names: readonly string[], how: AttachmentChange): Promise<void> {
+  attach(key: string, names: readonly string[], how: AttachmentChange, check?: KeyCheck): Promise<void> {
     return this.keys.restrict(key, async (rows, row) => {
+      check?.(row);
       const former = row.policies ?? [];
       const added = how === "detach" ? [] : names.filter((name) => !former.includes(name));
       const removed = former.filter((name) => isDetached(name, names, how));

@@ -22,6 +22,7 @@ import {
 import { type Html, html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { inheriting } from "../../iam/account-parents.ts";
+import type { StoredKey } from "../../iam/iam-records.ts";
 import type { NewKey } from "../../iam/key-validation.ts";
 import { checkKey, checkSecret } from "../../iam/key-validation.ts";
 import type { ListedKey } from "../../iam/stored-keys.ts";
@@ -289,8 +290,7 @@ async function remove(context: OperatorContext, req: Request, res: Response): Pr
   let removed = false;
   try {
     await form.once(async () => {
-      await assertKeyShown(context, form, name);
-      removed = await context.storedKeys.remove(name);
+      removed = await context.storedKeys.remove(name, (present) => assertKeyShown(form, present));
     });
   } catch (error) {
     if (error instanceof OutdatedForm) return showOutdatedKey(context, res, name, error);
@@ -301,12 +301,10 @@ async function remove(context: OperatorContext, req: Request, res: Response): Pr
   else sendJson(res, 200, { name, removed });
 }
 
-/** Throws `OutdatedForm` if the page of an access key showed another state. It lets one pass that is gone. */
-export async function assertKeyShown({ storedKeys }: OperatorContext, form: SentForm, name: string): Promise<void> {
+/** Throws `OutdatedForm` if the page of an access key showed another state. */
+export function assertKeyShown(form: SentForm, present: StoredKey): void {
   if (!form.isFromPage) return;
-  await storedKeys.catchUp().catch(ignoring("DONT_KNOW")); // a stolen key must be removable while nodes are down
-  const key = storedKeys.localKeys().find((each) => each.name === name);
-  if (key) form.assertShown(shownKey({ ...key, created: new Date(key.createdMs).toISOString() }), "the access key");
+  form.assertShown(shownKey({ ...present, created: new Date(present.createdMs).toISOString() }), "the access key");
 }
 
 /** Answers an outdated form with the present page of its access key. */

@@ -12,7 +12,7 @@ import { html } from "../../http/html.ts";
 import { assertKnown, sendJson, wantsPage } from "../../http/transfer/responses.ts";
 import { ACTIONS, groupOf, LISTS } from "../../iam/policy/actions.ts";
 import type { Question } from "../../iam/policy/evaluate.ts";
-import { NoSuchAccessKey } from "../../iam/stored-keys.ts";
+import { type KeyCheck, NoSuchAccessKey } from "../../iam/stored-keys.ts";
 import type { KeyDecision, PolicyList } from "../../protocol/keys.ts";
 import { expressPath, pathTo } from "../../protocol/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
@@ -101,12 +101,11 @@ const REMOVE_POLICY: Change = {
 const CHANGE_KEY: Change = {
   fields: ["change", "policies", "confirmed"],
   async apply({ context, res, name, given, form }) {
-    await assertKeyShown(context, form, name);
     const own = context.access.keyFor(res.req);
     const endsOwnLogin = given["change"] === "disable" && [own?.name, own?.account?.parent].includes(name);
     if (endsOwnLogin && form.isFromPage && given["confirmed"] !== "yes")
       throw new NeedsConfirmation(disablingOwnKey(name));
-    return changeKey(context, name, given);
+    return changeKey(context, name, given, (present) => assertKeyShown(form, present));
   },
   async refuse(request, error) {
     const { context, res, name, form } = request;
@@ -159,17 +158,18 @@ async function changeKey(
   { storedKeys, policies }: OperatorContext,
   name: string,
   given: RequestFields,
+  check: KeyCheck,
 ): Promise<string> {
   const { change } = given;
   const names = policyNamesIn(given);
   if (change === "enable" || change === "disable") {
-    await storedKeys.setDisabled(name, change === "disable");
+    await storedKeys.setDisabled(name, change === "disable", check);
     return `${change}d the access key ${name}`;
   }
   if ((change !== "attach" && change !== "detach") || names.length === 0) {
     throw new CaskError("BAD_REQUEST", "change: expected enable or disable, or attach or detach with policies");
   }
-  await policies.attach(name, names, change);
+  await policies.attach(name, names, change, check);
   return `${change}ed ${names.join(", ")} ${change === "attach" ? "to" : "from"} the access key ${name}`;
 }
 

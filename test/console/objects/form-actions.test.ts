@@ -125,6 +125,16 @@ test.each([
   expect([...body.matchAll(/name="(\w+)"[^>]*aria-invalid/g)].map(([, each]) => each)).toEqual([name]);
 });
 
+test("of two forms that show the same state of an access key and overlap, only one changes it", async () => {
+  await node.http(BOSS, "POST /keys/", "name=contested&right=read&buckets=docs", FORM);
+  const page = await node.http(BOSS, "GET /keys/?name=contested", "", { accept: "text/html" });
+  const [, shown] = /action="\/keys\/change\/".*?name="shown" value="([^"]+)"/s.exec(page.body) ?? [];
+  const attach = (policy: string) =>
+    node.http(BOSS, "POST /keys/change/", `name=contested&change=attach&policies=${policy}&shown=${shown}`, FORM);
+  const answers = await Promise.all([attach("readonly"), attach("writeonly")]);
+  expect(answers.map(({ status }) => status).sort()).toEqual([200, 412]);
+});
+
 test("a page that carries a secret key is not cached", async () => {
   const fields = "name=app&right=read&buckets=docs&key_secret=a-secret-of-my-own&step=review";
   expect((await node.http(BOSS, "POST /keys/", fields, PAGE)).headers["cache-control"]).toContain("no-store");
