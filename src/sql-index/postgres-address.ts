@@ -169,7 +169,7 @@ function modesOf(parameters: ReadonlyMap<string, string>): readonly string[] {
   const mode = parameters.get("sslmode") ?? (roots === "system" ? "verify-full" : "prefer");
   const modes = ATTEMPTS.get(mode);
   if (!modes) throw refusal(`sslmode: expected one of ${[...ATTEMPTS.keys()].join(", ")}`);
-  // Anybody can get a certificate from a public authority, so only the host name shows whose it is.
+  // Public certificate authorities sign for anybody, so without host name verification the chain proves nothing.
   if (roots === "system" && mode !== "verify-full") throw refusal("sslrootcert=system needs sslmode=verify-full");
   if (!roots && mode === "verify-ca") {
     throw refusal("sslmode=verify-ca needs the authority's file in sslrootcert; add that, or use sslmode=verify-full");

@@ -1,8 +1,8 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { SystemClock } from "../../../src/core/async/clock.ts";
+import { WAIT_MAX_MS } from "../../../src/core/async/request-limit.ts";
 import { MIB } from "../../../src/core/limits.ts";
 import { memorySizes, SMALLEST_BYTES, setBudget } from "../../../src/core/memory/budget.ts";
 import { containerRoomBytes } from "../../../src/core/memory/container.ts";
@@ -26,6 +26,18 @@ jest.mock("../../../src/core/memory/container.ts", () => ({
 
 let server: Server;
 
+/** Lets a test skip time. It never goes back, because the module under test remembers times. */
+let skippedMs = 0;
+const { nowMs } = SystemClock.prototype;
+jest.spyOn(SystemClock.prototype, "nowMs").mockImplementation(function (this: SystemClock) {
+  return nowMs.call(this) + skippedMs;
+});
+
+function withRoom(bytes: number): void {
+  jest.mocked(containerRoomBytes).mockReturnValue(bytes);
+  skippedMs += MEASURE_EVERY_MS; // the last measurement must expire
+}
+
 beforeEach(async () => {
   setBudget(SMALLEST_BYTES);
   jest.mocked(containerRoomBytes).mockReturnValue(Number.POSITIVE_INFINITY);
@@ -40,9 +52,9 @@ afterEach(async () => {
 });
 
 /** Its client reads nothing. */
-async function request(sender: Sender, body = "") {
+async function request(sender: Sender, body = "", declaredBytes = body.length) {
   const client: Socket = connect((server.address() as AddressInfo).port, "127.0.0.1").on("error", () => undefined);
-  client.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
+  client.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: ${declaredBytes}\r\n\r\n${body}`);
   const [req, res] = (await once(server, "request")) as [IncomingMessage, ServerResponse];
   openAccount(req, res, () => sender);
   return { client, req, res };
@@ -111,19 +123,50 @@ test("a large response is refused while others are unread, but a small one and a
 });
 
 test("replicas from other nodes take turns only while the container has little room", async () => {
-  const withRoom = async (bytes: number) => {
-    jest.mocked(containerRoomBytes).mockReturnValue(bytes);
-    await sleep(2 * MEASURE_EVERY_MS); // the last measurement must expire
-  };
   const sender = await request("node");
-  await withRoom(100 * MIB);
+  withRoom(100 * MIB);
   await holdMemory(sender.req, "largeReplica", memorySizes().requestBytes);
   const turn = holdReplica((await request("node")).req, 5 * MIB) as Promise<unknown>;
   expect(await isPending(turn)).toBe(true);
-  await holdReplica((await request("node")).req, MIB); // a small one does not wait behind large ones
+  const small = holdReplica((await request("node")).req, MIB) as Promise<unknown>;
+  expect(await isPending(small)).toBe(false);
 
-  await withRoom(1_000 * MIB);
+  withRoom(1_000 * MIB);
   expect(holdReplica((await request("node")).req, 5 * MIB)).toBeUndefined();
   sender.res.end();
   await turn;
+});
+
+test.each([
+  [100, "goes on"],
+  [50, "OVERLOADED"],
+])("a replica that has waited in vain, with %d MiB of room: %s", async (roomMib, expected) => {
+  withRoom(roomMib * MIB);
+  await holdMemory((await request("node")).req, "largeReplica", memorySizes().requestBytes);
+  const turn = holdReplica((await request("node")).req, 5 * MIB) as Promise<unknown>;
+  skippedMs += WAIT_MAX_MS;
+  const outcome = await turn.then(
+    () => "goes on",
+    ({ code }) => code,
+  );
+  expect(outcome).toBe(expected);
+});
+
+test("a silent sender loses its turn, unless this node has left bytes of its replica unread", async () => {
+  withRoom(100 * MIB);
+  const silent = await request("node", "", 5 * MIB);
+  const unread = await request("node", "the first bytes", 5 * MIB);
+  await once(unread.req, "readable");
+  const claims = [silent, unread].map(({ req }) => holdReplica(req, 5 * MIB));
+  await Promise.all(claims);
+  await holdMemory((await request("node")).req, "largeReplica", memorySizes().requestBytes);
+
+  // A claim that finds no room looks for stalled holders. The first look only notes how much they have sent.
+  for (const rival of [await request("node"), await request("node")]) {
+    skippedMs += 6_000;
+    holdReplica(rival.req, 5 * MIB)?.catch(() => undefined);
+    rival.res.destroy();
+    await once(rival.res, "close");
+  }
+  expect([silent.req.destroyed, unread.req.destroyed]).toEqual([true, false]);
 });
