@@ -26,7 +26,7 @@ node=node_modules/.bin/node
 # Checking the types would not fit into a machine with 1 GB, so that is left to `npm test` and `npm run types`.
 # The compiler is a Go program, and GOGC makes it collect its garbage earlier.
 GOGC=30 $node node_modules/typescript/bin/tsc -p tsconfig.build.json --noCheck --singleThreaded
-cp -R src/console/assets dist/console/
+cp -R src/api/console/assets dist/api/console/
 # So is the bundler, which would grow to 450 MiB while npm still holds about 400.
 GOMEMLIMIT=250MiB $node deploy/bundle.mjs
 chmod +x dist/cli/cask.js # `npm install --global .` links to it

@@ -1,5 +1,5 @@
 // The step of the build after tsc: bundles each program with its packages, into dist/bundles/.
-// docs/decisions/127-start-from-bundles.md has the reasons.
+// docs/internals/decisions/127-start-from-bundles.md has the reasons.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build, stop } from "esbuild";

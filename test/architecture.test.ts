@@ -1,24 +1,17 @@
 import { existsSync, readFileSync } from "node:fs";
-import { architectureViolations, BLOB_CLUSTER_FOLDERS } from "./support/rules/architecture-rules.ts";
+import { architectureViolations } from "./support/rules/architecture-rules.ts";
 import { sourceFiles } from "./support/rules/source-files.ts";
 
 test("the source code respects its layers", () => {
   expect(architectureViolations(sourceFiles("src"))).toEqual([]);
 });
 
-test("docs/architecture.md names only files and folders that exist", () => {
-  const text = readFileSync("docs/architecture.md", "utf8");
+test("docs/internals/architecture.md names only files and folders that exist", () => {
+  const text = readFileSync("docs/internals/architecture.md", "utf8");
   // What begins with a slash is a route.
   const names = [...text.matchAll(/`(?!\/)([\w./-]+\/[\w.-]*)`/g)].map((match) => match[1] as string);
   expect(names.length).toBeGreaterThan(20);
   expect(names.filter((name) => !existsSync(name) && !existsSync(`src/${name}`))).toEqual([]);
-});
-
-test("docs/architecture.md and `npm run test:blobs` name the folders of the blob cluster", () => {
-  const section =
-    /## Begin with the blob cluster\n(.*?)\n## /s.exec(readFileSync("docs/architecture.md", "utf8"))?.[1] ?? "";
-  expect([...section.matchAll(/`([a-z]+)\/`/g)].map((match) => match[1])).toEqual(BLOB_CLUSTER_FOLDERS);
-  expect(readFileSync("test/run.sh", "utf8")).toContain(`test/(${BLOB_CLUSTER_FOLDERS.join("|")})/`);
 });
 
 test("only storage, replicas, transfers and hash threads know pooled buffers", () => {
@@ -26,7 +19,7 @@ test("only storage, replicas, transfers and hash threads know pooled buffers", (
   expect(
     knowing
       .map(({ path }) => path)
-      .filter((path) => !/^src\/(storage|replica|http\/transfer|core\/(hashing|memory))\//.test(path)),
+      .filter((path) => !/^src\/(dht\/(storage|replica)|api\/http\/transfer|core\/(hashing|memory))\//.test(path)),
   ).toEqual([]);
 });
 
@@ -57,7 +50,7 @@ test.each([
     .filter(({ text }) => pattern.test(text))
     .map(({ path }) => path);
   expect(knowing).not.toEqual([]);
-  expect(knowing.filter((path) => !path.startsWith("src/metadata/"))).toEqual([]);
+  expect(knowing.filter((path) => !path.startsWith("src/model/metadata/"))).toEqual([]);
 });
 
 describe("the rules detect", () => {
@@ -65,51 +58,66 @@ describe("the rules detect", () => {
     architectureViolations([{ path, text }, ...more]);
 
   test.each([
-    ["an import from a higher layer", "src/core/key.ts", 'import { Get } from "../blobs/get.ts";', "higher layer"],
+    ["an import from a higher layer", "src/core/key.ts", 'import { Get } from "../dht/blobs/get.ts";', "higher layer"],
     [
       "an import of types from a higher layer",
-      "src/cluster/a.ts",
+      "src/dht/cluster/a.ts",
       'import type { Get } from "../blobs/get.ts";',
       "higher layer",
     ],
-    ["an import over several lines", "src/peer/a.ts", 'import {\n  type A,\n} from "../cluster/b.ts";', "higher layer"],
-    ["an import from a subfolder", "src/core/async/a.ts", 'import { a } from "../../http/app.ts";', "higher layer"],
+    [
+      "an import over several lines",
+      "src/dht/peer/a.ts",
+      'import {\n  type A,\n} from "../cluster/b.ts";',
+      "higher layer",
+    ],
+    ["an import from a subfolder", "src/core/async/a.ts", 'import { a } from "../../api/main/app.ts";', "higher layer"],
     [
       "an import of another folder of the same layer",
-      "src/storage/a.ts",
+      "src/dht/storage/a.ts",
       'import { Ring } from "../placement/ring.ts";',
       "same layer",
     ],
     [
       "an import from a higher layer of http/",
-      "src/http/transfer/a.ts",
+      "src/api/http/transfer/a.ts",
       'import { a } from "../server/a.ts";',
       "higher layer",
     ],
     [
       "the network in the metadata store",
-      "src/metadata/store/a.ts",
+      "src/model/metadata/store/a.ts",
       'import { a } from "../replication/a.ts";',
       "higher layer",
     ],
     [
       "buckets in replication",
-      "src/metadata/replication/a.ts",
+      "src/model/metadata/replication/a.ts",
       'import { a } from "../../buckets/a.ts";',
       "higher layer",
     ],
-    ["a page in the command", "src/cli/a.ts", 'import type { A } from "../console/a.ts";', "only for the server"],
-    ["HTML in the backup", "src/backup/b/a.ts", 'import { a } from "../../http/html.ts";', "only for the server"],
     [
-      "a lower layer outside the blob cluster",
-      "src/blobs/a.ts",
-      'import type { A } from "../client/a.ts";',
-      "outside the blob cluster",
+      "a page in the command",
+      "src/cli/commands/a.ts",
+      'import type { A } from "../../api/console/a.ts";',
+      "only for the server",
     ],
-    ["a re-export", "src/core/a.ts", 'export { x } from "../http/app.ts";', "higher layer"],
-    ["a dynamic import", "src/core/a.ts", 'const a = await import("../http/app.ts");', "higher layer"],
+    [
+      "HTML in the backup",
+      "src/cli/backup/b/a.ts",
+      'import { a } from "../../../api/http/html.ts";',
+      "only for the server",
+    ],
+    [
+      "the object model in the DHT",
+      "src/dht/blobs/a.ts",
+      'import type { A } from "../../model/objects/a.ts";',
+      "higher layer",
+    ],
+    ["a re-export", "src/core/a.ts", 'export { x } from "../api/main/app.ts";', "higher layer"],
+    ["a dynamic import", "src/core/a.ts", 'const a = await import("../api/main/app.ts");', "higher layer"],
     ["a folder without a layer", "src/utils/a.ts", "", "no layer"],
-    ["a part of http/ without a layer", "src/http/utils/a.ts", "", "no layer"],
+    ["a part of http/ without a layer", "src/api/http/utils/a.ts", "", "no layer"],
   ])("%s", (_name, path, text, reason) => {
     expect(check(path, text)).toEqual([expect.stringContaining(reason)]);
   });
@@ -124,15 +132,16 @@ describe("the rules detect", () => {
 });
 
 test("requests use the metadata only through read, write and decide", () => {
-  const others = sourceFiles("src").filter(({ path }) => !/^src\/(metadata\/replication|node)\//.test(path));
+  const others = sourceFiles("src").filter(
+    ({ path }) => !/^src\/(model\/metadata\/replication|server\/node)\//.test(path),
+  );
   const insiders = others.filter(({ text }) => /from "[^"]*replication\/(?!replicator\.ts)/.test(text));
   expect(insiders.map(({ path }) => path).sort()).toEqual([
     // The types of what answers other nodes.
-    "src/serving/context.ts",
+    "src/api/serving/context.ts",
   ]);
   const handlers = others.filter(
-    ({ path }) =>
-      /^src\/(api|s3|console|serving|access|http)\//.test(path) && !/^src\/(serving\/context|api\/nodes\/)/.test(path),
+    ({ path }) => path.startsWith("src/api/") && !/^src\/api\/(serving\/context|main\/nodes\/)/.test(path),
   );
   const choosing = handlers.filter(({ text }) => /replication\/|context\.(exchange|decider)\b/.test(text));
   expect(choosing.map(({ path }) => path)).toEqual([]);
@@ -141,35 +150,33 @@ test("requests use the metadata only through read, write and decide", () => {
 describe("outside metadata/", () => {
   const filesWith = (pattern: RegExp) =>
     sourceFiles("src")
-      .filter(({ path, text }) => !path.startsWith("src/metadata/") && pattern.test(text))
+      .filter(({ path, text }) => !path.startsWith("src/model/metadata/") && pattern.test(text))
       .map(({ path }) => path.slice("src/".length));
 
   test("only these files read objects without a read barrier, each for a reason", () => {
     const reasons = {
-      "access/add-only.ts": "it has just passed the barrier",
-      "api/objects/cache.ts": "the build cache accepts stale answers",
-      "console/objects/past.ts": "it only estimates the size of a listing",
-      "node/loss-searches.ts": "it must work while most nodes are down, and deletes nothing",
-      "objects/cache-objects.ts": "the build cache accepts stale answers",
-      "objects/lookup.ts": "it puts the barrier around them",
-      "objects/multipart/multipart-uploads.ts": "it puts the barrier around them",
-      "objects/objects.ts": "it has just passed the barrier",
-      "objects/unique-objects.ts": "Cockatiel's uploads must succeed on a node that is alone",
-      "objects/uploads.ts": "it decides again after the barrier",
-      "objects/versions/lifecycle.ts": "it has caught up with a majority",
-      "objects/versions/sidecars.ts": "it has caught up with a majority",
-      "s3/copy-object.ts": "it has just passed the barrier",
-      "s3/probes.ts": "a health check must not wait for peers",
-      "s3/versions/versioning.ts": "it has just passed the barrier",
-      "serving/earlier-files.ts": "it has just passed the barrier",
+      "api/access/add-only.ts": "it has just passed the barrier",
+      "api/main/objects/cache.ts": "the build cache accepts stale answers",
+      "api/console/objects/past.ts": "it only estimates the size of a listing",
+      "server/node/loss-searches.ts": "it must work while most nodes are down, and deletes nothing",
+      "model/objects/cache-objects.ts": "the build cache accepts stale answers",
+      "model/objects/lookup.ts": "it puts the barrier around them",
+      "model/objects/multipart/multipart-uploads.ts": "it puts the barrier around them",
+      "model/objects/objects.ts": "it has just passed the barrier",
+      "model/objects/unique-objects.ts": "Cockatiel's uploads must succeed on a node that is alone",
+      "model/objects/uploads.ts": "it decides again after the barrier",
+      "model/objects/versions/lifecycle.ts": "it has caught up with a majority",
+      "model/objects/versions/sidecars.ts": "it has caught up with a majority",
+      "api/s3/copy-object.ts": "it has just passed the barrier",
+      "api/s3/probes.ts": "a health check must not wait for peers",
+      "api/s3/versions/versioning.ts": "it has just passed the barrier",
+      "api/serving/earlier-files.ts": "it has just passed the barrier",
     };
-    expect(filesWith(/\.\w+Unguarded\b/).sort()).toEqual(Object.keys(reasons));
+    expect(filesWith(/\.\w+Unguarded\b/).sort()).toEqual(Object.keys(reasons).sort());
   });
 
   test("no request handler queries the metadata database", () => {
-    expect(filesWith(/\bmetastore\b/).filter((path) => /^(api|s3|console|serving|access|http)\//.test(path))).toEqual(
-      [],
-    );
+    expect(filesWith(/\bmetastore\b/).filter((path) => path.startsWith("api/"))).toEqual([]);
   });
 
   test("nothing reads the flags from which the sync state is derived", () => {

@@ -1,21 +1,21 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { STATUS_OF_CODE } from "../src/api/http/transfer/responses.ts";
 import { SETTINGS } from "../src/config/settings.ts";
 import type { Setting } from "../src/config/validators.ts";
 import { ERROR_CODES } from "../src/core/errors.ts";
-import { STATUS_OF_CODE } from "../src/http/transfer/responses.ts";
 import { DIFFERENCES } from "./support/differential/differences.ts";
 import { sourceFiles } from "./support/rules/source-files.ts";
 
 /** Pages beside the code. */
-const pages = ["src/storage", "src/gossip", "src/metadata", "src/repair", "test/support/sim"];
+const pages = ["src/dht/storage", "src/dht/gossip", "src/model/metadata", "src/dht/repair", "test/support/sim"];
 const documents = [
   ...["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "deploy/README.md"],
   ...[
-    "src/gossip/protocol.md",
-    "test/api/objects/cockatiel.md",
-    "test/s3/public-suites.md",
+    "src/dht/gossip/protocol.md",
+    "test/api/main/objects/cockatiel.md",
+    "test/api/s3/public-suites.md",
     "test/campaigns/README.md",
   ],
   ...pages.map((folder) => `${folder}/README.md`),
@@ -75,7 +75,7 @@ test("each long check and measurement has a command, and each short command has 
 });
 
 test("every test that the list of Cockatiel's behaviours names exists", () => {
-  const text = readFileSync("test/api/objects/cockatiel.md", "utf8");
+  const text = readFileSync("test/api/main/objects/cockatiel.md", "utf8");
   const files = [...text.matchAll(/`(test\/\S+\.test\.ts)`/g)].map((match) => readFileSync(match[1] as string, "utf8"));
   const names = rowsOf(text.slice(text.indexOf("| Test |")), /^\| [^-T]/).map((row) => row.split("|")[2]?.trim() ?? "");
   expect(names.length).toBeGreaterThan(10);
@@ -128,7 +128,12 @@ test("the table of contents lists every page of the manual", () => {
 
 /** With quotes. */
 function metricNames(): ReadonlySet<string> {
-  const source = ["src/core/metrics.ts", "src/node/gauges.ts", "src/node/events.ts", "src/launch/machine-metrics.ts"]
+  const source = [
+    "src/core/metrics.ts",
+    "src/server/node/gauges.ts",
+    "src/server/node/events.ts",
+    "src/server/launch/machine-metrics.ts",
+  ]
     .map((file) => readFileSync(file, "utf8"))
     .join("");
   return new Set(source.match(/"cask_[a-z0-9_]+"/g));
@@ -178,6 +183,6 @@ test("the manual lists exactly the differences from MinIO that the differential 
 });
 
 test("the index of decisions links each page once", () => {
-  const linked = readFileSync("docs/decisions/README.md", "utf8").match(/(?<=\()\d.*\.md/g) ?? [];
-  expect([...linked, "README.md"].sort()).toEqual(readdirSync("docs/decisions").sort());
+  const linked = readFileSync("docs/internals/decisions/README.md", "utf8").match(/(?<=\()\d.*\.md/g) ?? [];
+  expect([...linked, "README.md"].sort()).toEqual(readdirSync("docs/internals/decisions").sort());
 });

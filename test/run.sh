@@ -40,7 +40,7 @@ fi
 
 if [ "${1-}" = blobs ]; then
   exec node $heap node_modules/jest/bin/jest.js $recycle --testPathIgnorePatterns="$slow" \
-    -- 'test/(core|storage|placement|peer|gossip|cluster|replica|blobs|repair)/'
+    -- 'test/(core|dht)/'
 fi
 
 if [ "${1-}" = slow ]; then

@@ -2,7 +2,7 @@
 import "../core/check-node.ts";
 import { loadProgram } from "../core/bundles.ts";
 import { mapUncaughtErrors } from "../core/stack-traces.ts";
-import { restartIfMemoryIsSmall } from "../launch/small-container.ts";
+import { restartIfMemoryIsSmall } from "../server/launch/small-container.ts";
 
 mapUncaughtErrors();
 
@@ -12,12 +12,12 @@ const commandAt = args.findIndex((arg) => !/^(-q|--quiet|--json|--anonymous|--(n
 
 if (args[commandAt] === "server") {
   restartIfMemoryIsSmall();
-  const { server } = await loadProgram<typeof import("./server.ts")>("cli/server");
+  const { server } = await loadProgram<typeof import("./commands/server.ts")>("cli/commands/server");
   await server(args.toSpliced(commandAt, 1));
 } else if (args[commandAt] === "mc") {
-  const { main } = await loadProgram<typeof import("./mc/main.ts")>("cli/mc/main");
+  const { main } = await loadProgram<typeof import("./commands/mc/main.ts")>("cli/commands/mc/main");
   await main(args.toSpliced(commandAt, 1));
 } else {
-  const { run } = await loadProgram<typeof import("./run.ts")>("cli/run");
+  const { run } = await loadProgram<typeof import("./commands/run.ts")>("cli/commands/run");
   await run(process.argv);
 }

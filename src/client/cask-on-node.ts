@@ -1,6 +1,6 @@
 import HashRing from "hashring";
 import { isKey } from "../core/key.ts";
-import { Ring } from "../placement/ring.ts";
+import { Ring } from "../dht/placement/ring.ts";
 import { Cask } from "./cask.ts";
 import { anyPortFetch, undecodedFetch } from "./fetch-on-node.ts";
 import type { NodesOptions } from "./node-requests.ts";

@@ -1,5 +1,5 @@
 import { messageOf } from "../core/errors.ts";
-import { connectionStringsOf, isPostgres } from "../sql-index/postgres-address.ts";
+import { connectionStringsOf, isPostgres } from "../model/sql-index/postgres-address.ts";
 
 /** Yields a problem if the login to the SQL index would not be what `psql` makes of its address. */
 export function* unsupportedLogin(

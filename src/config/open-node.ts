@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import path from "node:path";
 import { type AccessKey, ANONYMOUS } from "../core/access-key.ts";
-import { syncFolder, systemFiles } from "../storage/fs/file-system.ts";
+import { syncFolder, systemFiles } from "../dht/storage/fs/file-system.ts";
 import type { Config, Environment } from "./config.ts";
 import { cannotStart } from "./minio/variables.ts";
 import { foldersOf } from "./node-folders.ts";

@@ -6,7 +6,7 @@ import { messageOf } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
 import { DAY_MS, GOSSIP_METADATA_BYTES } from "../core/limits.ts";
 import { isMisread, notUtf8 } from "../core/text.ts";
-import { ALL_NODES } from "../peer/protocol.ts";
+import { ALL_NODES } from "../dht/peer/protocol.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import { encodingWarning, readTextFile } from "./text-file.ts";
 

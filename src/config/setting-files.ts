@@ -1,6 +1,6 @@
 import { CaskError, messageOf } from "../core/errors.ts";
-import { Keyring } from "../encryption/keyring.ts";
-import { isEncryptedSecretFile, openSecretFile } from "../encryption/secret-file.ts";
+import { Keyring } from "../model/encryption/keyring.ts";
+import { isEncryptedSecretFile, openSecretFile } from "../model/encryption/secret-file.ts";
 import { MinioVariables, withSettingsInFile } from "./minio/variables.ts";
 import { SETTINGS } from "./settings.ts";
 import { readSecretFile } from "./text-file.ts";

@@ -1,6 +1,6 @@
 import { ANONYMOUS } from "../core/access-key.ts";
 import { formatCount } from "../core/format.ts";
-import { ALL_NODES } from "../peer/protocol.ts";
+import { ALL_NODES } from "../dht/peer/protocol.ts";
 import type { Config } from "./config.ts";
 
 interface Replication {

@@ -1,5 +1,4 @@
 import { makeExactValidator, type OptionalValidatorSpec, type RequiredValidatorSpec } from "envalid";
-import { readBaseUrl, readHostPort, readNeighbors } from "../cluster/neighbor-address.ts";
 import { type AccessKey, ANONYMOUS, readAccessKeys, SECRET_MIN_CHARS } from "../core/access-key.ts";
 import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
@@ -7,8 +6,9 @@ import { formatDuration } from "../core/format.ts";
 import { inNetworks } from "../core/networks.ts";
 import { isBitRate, parseDuration, parseRate, parseSize } from "../core/quantities.ts";
 import { readWebhooks } from "../core/webhook.ts";
-import { Pattern } from "../iam/policy/pattern.ts";
-import { ALL_NODES } from "../peer/protocol.ts";
+import { readBaseUrl, readHostPort, readNeighbors } from "../dht/cluster/neighbor-address.ts";
+import { ALL_NODES } from "../dht/peer/protocol.ts";
+import { Pattern } from "../model/iam/policy/pattern.ts";
 import { authoritiesIn } from "./authorities.ts";
 import { readBackupSetting, scheduleInWords } from "./backup-setting.ts";
 import { readPublicFolder } from "./public-folders.ts";

@@ -9,18 +9,23 @@ export const RUNS_FROM_SOURCE = import.meta.url.endsWith(".ts");
 /**
  * What `main.ts` and the CLI load. The build makes a bundle of each and loads it once, so loading must start nothing.
  */
-export const MAIN_PROGRAMS = ["node/plain-node", "cli/server", "cli/run", "cli/mc/main"] as const;
+export const MAIN_PROGRAMS = [
+  "server/node/plain-node",
+  "cli/commands/server",
+  "cli/commands/run",
+  "cli/commands/mc/main",
+] as const;
 
 /** What threads and child processes run. The build makes a bundle of each. */
 export const BACKGROUND_PROGRAMS = [
-  "backup/continuous/main",
+  "cli/backup/continuous/main",
   "core/hashing/thread-entry",
   "core/threads/read-thread-entry",
-  "http/transfer/send-thread-entry",
-  "metadata/store/writer/thread-entry",
-  "placement/table-thread-entry",
-  "protocol/argon-thread-entry",
-  "sql-index/thread-entry",
+  "api/http/transfer/send-thread-entry",
+  "model/metadata/store/writer/thread-entry",
+  "dht/placement/table-thread-entry",
+  "api/schemas/argon-thread-entry",
+  "model/sql-index/thread-entry",
 ] as const;
 
 export type MainProgram = (typeof MAIN_PROGRAMS)[number];

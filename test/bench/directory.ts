@@ -10,8 +10,8 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { MetadataStore } from "../../src/metadata/store/metadata-store.ts";
-import { type ChangesPart, parseChangesPart } from "../../src/peer/replication-protocol.ts";
+import { type ChangesPart, parseChangesPart } from "../../src/dht/peer/replication-protocol.ts";
+import { MetadataStore } from "../../src/model/metadata/store/metadata-store.ts";
 import { unwired } from "../support/fakes/unwired.ts";
 
 const { values } = parseArgs({ options: { files: { type: "string", default: "100000" } } });

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { RateLimit } from "../../src/core/async/rate-limit.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
+import { DiskBackend } from "../../src/dht/storage/disk/disk-backend.ts";
 import { storeBlob } from "../support/storage/store-blob.ts";
 
 const AT_ONCE = 256;

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { openTable } from "../../src/metadata/store/table.ts";
+import { openTable } from "../../src/model/metadata/store/table.ts";
 
 /**
  * `npm run campaign bench-history [-- --versions 100000] [--markers 1000000]`: how much old versions and delete markers

@@ -10,9 +10,9 @@ import { dirname, join } from "node:path";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { type KeyRange, splitRange, WHOLE_RANGE } from "../../src/core/key-range.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { Layout } from "../../src/storage/fs/layout.ts";
-import { Inventory } from "../../src/storage/inventory.ts";
-import { KeyTable } from "../../src/storage/key-table.ts";
+import { Layout } from "../../src/dht/storage/fs/layout.ts";
+import { Inventory } from "../../src/dht/storage/inventory.ts";
+import { KeyTable } from "../../src/dht/storage/key-table.ts";
 import { unwired } from "../support/fakes/unwired.ts";
 import { openTiers } from "../support/storage/real-tiers.ts";
 

@@ -1,8 +1,8 @@
 import { hash } from "node:crypto";
 import { MIB } from "../../src/core/limits.ts";
-import { Ring } from "../../src/placement/ring.ts";
-import { Division } from "../../src/repair/division.ts";
-import { DIVIDED_PER_STEP_COUNT } from "../../src/repair/reconcile.ts";
+import { Ring } from "../../src/dht/placement/ring.ts";
+import { Division } from "../../src/dht/repair/division.ts";
+import { DIVIDED_PER_STEP_COUNT } from "../../src/dht/repair/reconcile.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { viewOf } from "../support/fakes/views.ts";
 

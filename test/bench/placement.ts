@@ -3,13 +3,20 @@
  * and how long the event loop is blocked. Times are processor time, so that other programs hardly matter.
  */
 
-import type { PlacedNode, Placement } from "../../src/placement/placement.ts";
-import { Ring } from "../../src/placement/ring.ts";
-import { fairShares } from "../../src/placement/shares.ts";
-import { idOf, makeTables, movesBetween, type PlacementTable, parseTable, uuidsIn } from "../../src/placement/table.ts";
-import { TablePlacement } from "../../src/placement/table-placement.ts";
-import { Division } from "../../src/repair/division.ts";
-import { DIVIDED_PER_STEP_COUNT } from "../../src/repair/reconcile.ts";
+import type { PlacedNode, Placement } from "../../src/dht/placement/placement.ts";
+import { Ring } from "../../src/dht/placement/ring.ts";
+import { fairShares } from "../../src/dht/placement/shares.ts";
+import {
+  idOf,
+  makeTables,
+  movesBetween,
+  type PlacementTable,
+  parseTable,
+  uuidsIn,
+} from "../../src/dht/placement/table.ts";
+import { TablePlacement } from "../../src/dht/placement/table-placement.ts";
+import { Division } from "../../src/dht/repair/division.ts";
+import { DIVIDED_PER_STEP_COUNT } from "../../src/dht/repair/reconcile.ts";
 import { FakePeer } from "../support/fakes/fake-peer.ts";
 import { viewOf } from "../support/fakes/views.ts";
 

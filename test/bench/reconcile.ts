@@ -4,19 +4,19 @@
  * HTTP is encoded as JSON and counted.
  */
 import { randomBytes } from "node:crypto";
-import { type ClusterView, clusterView, type ViewNode } from "../../src/cluster/cluster-view.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { type Key, keyOfHex } from "../../src/core/key.ts";
 import type { KeyRange } from "../../src/core/key-range.ts";
 import { KEYS_PAGE_MAX_COUNT } from "../../src/core/limits.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import type { Peer } from "../../src/peer/peer.ts";
-import { digestsJson, rangeJson, rangesJson } from "../../src/peer/repair-protocol.ts";
-import { Ring } from "../../src/placement/ring.ts";
-import { Reconcile } from "../../src/repair/reconcile.ts";
-import { RepairQueue } from "../../src/repair/repair-queue.ts";
-import { KeyTable } from "../../src/storage/key-table.ts";
+import { type ClusterView, clusterView, type ViewNode } from "../../src/dht/cluster/cluster-view.ts";
+import type { Peer } from "../../src/dht/peer/peer.ts";
+import { digestsJson, rangeJson, rangesJson } from "../../src/dht/peer/repair-protocol.ts";
+import { Ring } from "../../src/dht/placement/ring.ts";
+import { Reconcile } from "../../src/dht/repair/reconcile.ts";
+import { RepairQueue } from "../../src/dht/repair/repair-queue.ts";
+import { KeyTable } from "../../src/dht/storage/key-table.ts";
 import { IDLE, unwired } from "../support/fakes/unwired.ts";
 
 /** The approximate size of the headers of a request and its response. */

@@ -12,10 +12,10 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { Scrub, type ScrubCheckpoint } from "../../src/repair/scrub.ts";
-import { DISK_SCHEDULE } from "../../src/repair/scrub-schedule.ts";
-import type { LocalPeer } from "../../src/replica/local-peer.ts";
-import { NO_REPLICAS } from "../../src/storage/inventory.ts";
+import { Scrub, type ScrubCheckpoint } from "../../src/dht/repair/scrub.ts";
+import { DISK_SCHEDULE } from "../../src/dht/repair/scrub-schedule.ts";
+import type { LocalPeer } from "../../src/dht/replica/local-peer.ts";
+import { NO_REPLICAS } from "../../src/dht/storage/inventory.ts";
 import { openTiers } from "../support/storage/real-tiers.ts";
 
 const COUNT = Number(process.argv[2] ?? 300);

@@ -7,9 +7,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { partsOf } from "../../src/metadata/internal-objects.ts";
-import { openTable } from "../../src/metadata/store/table.ts";
-import { startNode } from "../../src/node/start-node.ts";
+import { partsOf } from "../../src/model/metadata/internal-objects.ts";
+import { openTable } from "../../src/model/metadata/store/table.ts";
+import { startNode } from "../../src/server/node/start-node.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cask-stalls-"));
 const node = await startNode({

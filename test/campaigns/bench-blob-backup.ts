@@ -6,7 +6,7 @@
 
 import { loadavg } from "node:os";
 import { parseArgs } from "node:util";
-import type { ContinuousBackupStatus } from "../../src/protocol/continuous-backup.ts";
+import type { ContinuousBackupStatus } from "../../src/api/schemas/continuous-backup.ts";
 import { type Server, startNodes } from "../bench/servers.ts";
 import { runWrk } from "../bench/wrk.ts";
 import { until } from "../support/processes/processes.ts";

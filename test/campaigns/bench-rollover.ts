@@ -12,12 +12,12 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { gunzipSync, gzipSync } from "node:zlib";
-import { requestMetadata } from "../../src/backup/cluster-lists.ts";
-import { contentPath } from "../../src/backup/contents.ts";
-import { FolderTarget } from "../../src/backup/folder-target.ts";
-import type { Saved } from "../../src/backup/lines.ts";
-import { currentObjectsIn } from "../../src/backup/listing.ts";
-import { savedFormOf } from "../../src/backup/restoring/listed-objects.ts";
+import { requestMetadata } from "../../src/cli/backup/cluster-lists.ts";
+import { contentPath } from "../../src/cli/backup/contents.ts";
+import { FolderTarget } from "../../src/cli/backup/folder-target.ts";
+import type { Saved } from "../../src/cli/backup/lines.ts";
+import { currentObjectsIn } from "../../src/cli/backup/listing.ts";
+import { savedFormOf } from "../../src/cli/backup/restoring/listed-objects.ts";
 import {
   type Header,
   listSnapshots,
@@ -25,7 +25,7 @@ import {
   snapshotName,
   snapshotPath,
   writeSnapshot,
-} from "../../src/backup/snapshot.ts";
+} from "../../src/cli/backup/snapshot.ts";
 import { addObjects, BUCKETS, shapeOf } from "../support/aged/generator.ts";
 import { backupStatusOf, clientOf } from "../support/backup/offsite.ts";
 import { DAY_MS } from "../support/backup/site.ts";

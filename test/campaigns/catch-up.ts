@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import type { Status } from "../../src/serving/status/status.ts";
+import type { Status } from "../../src/api/status/status.ts";
 import { addObjects, BUCKETS, objectKeyAt, shapeOf } from "../support/aged/generator.ts";
 import { withUrls } from "../support/machines/commands.ts";
 import { exitOnInterrupt, Fleet } from "../support/machines/fleet.ts";

@@ -8,7 +8,7 @@ import { rm } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import type { Key } from "../../src/core/key.ts";
-import { Ring } from "../../src/placement/ring.ts";
+import { Ring } from "../../src/dht/placement/ring.ts";
 import { type NodeProcess, ProcessCluster, post } from "../support/processes/processes.ts";
 
 const { values } = parseArgs({

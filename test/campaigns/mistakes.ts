@@ -20,7 +20,7 @@ import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import type { ReachedLines } from "../support/reached-lines.ts";
 
 /**
- * `npm run campaign mistakes [-- --count 20] [--seed 1] [--folder src/http]`: puts small mistakes into random
+ * `npm run campaign mistakes [-- --count 20] [--seed 1] [--folder src/api/http]`: puts small mistakes into random
  * places of the code, and reports which ones the tests of `npm test` notice. Leaves out those that the
  * type checker finds.
  *
@@ -162,7 +162,8 @@ function likelyTests(tests: readonly ReachedLines[], { file, statement, start }:
   const name = path.relative(folder, file);
   const first = lineOf(file, statement);
   const last = lineOf(file, start);
-  const isOfLayer = ({ test }: ReachedLines) => test.startsWith(`test/${name.split(path.sep)[1]}/`);
+  const isOfLayer = ({ test }: ReachedLines) =>
+    test.startsWith(`test/${path.dirname(name).split(path.sep).slice(1, 3).join("/")}/`);
   const reaching = tests.filter(({ lines }) => lines[name]?.some((line) => line >= first && line <= last));
   const worth = (each: ReachedLines) => {
     const nearness = (each.test.includes(path.basename(name, ".ts")) ? 10 : 1) * (isOfLayer(each) ? 3 : 1);

@@ -7,7 +7,7 @@
 import { spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { deriveGossipKey } from "../../src/gossip/wire/encryption.ts";
+import { deriveGossipKey } from "../../src/dht/gossip/wire/encryption.ts";
 import { MemberlistPeer, whyNoMemberlist } from "../support/gossip/memberlist-peer.ts";
 import { ProcessCluster, SECRET } from "../support/processes/processes.ts";
 

@@ -103,5 +103,5 @@ async function failureOf(test: string, cwd: string): Promise<string | null> {
 
 function kindFor({ seeds, edits }: Mutant): string[] {
   if (seeds) return ["--only", seeds];
-  return edits.some(({ file }) => /^src\/(metadata|objects|buckets)\//.test(file)) ? [] : ["--only", "blobs"];
+  return edits.some(({ file }) => /^src\/model\/(metadata|objects|buckets)\//.test(file)) ? [] : ["--only", "blobs"];
 }

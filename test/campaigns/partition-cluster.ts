@@ -10,7 +10,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import type { Key } from "../../src/core/key.ts";
-import { Ring } from "../../src/placement/ring.ts";
+import { Ring } from "../../src/dht/placement/ring.ts";
 import { Namespaces, whyNoNamespaces } from "../support/processes/namespaces.ts";
 import { NodeProcess, post, SECRET, until } from "../support/processes/processes.ts";
 

@@ -3,7 +3,7 @@ import { GossipSimulator } from "../support/gossip/gossip-simulator.ts";
 
 /**
  * `npm run campaign simulate-gossip [-- PROFILE LARGEST SMALLEST --loss=40 --deaths=1 --joins=1]`: simulates clusters
- * of up to 500 nodes with packet loss, for the table in docs/benchmarks.md. Clock and network are simulated, the
+ * of up to 500 nodes with packet loss, for the table in docs/internals/benchmarks.md. Clock and network are simulated, the
  * state machine is the production code. With 500 nodes and much loss a row takes hours; then select one with
  * `--loss`, and fewer deaths and joins. Each row names its seed, which reproduces the row.
  */

@@ -2,7 +2,7 @@
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { BLOCKED_PORTS } from "../../src/core/blocked-ports.ts";
 import { silentLogger } from "../../src/core/log.ts";
-import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../src/server/node/start-node.ts";
 
 const warnings: string[] = [];
 let node: StartedNode;

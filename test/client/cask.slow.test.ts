@@ -8,7 +8,7 @@ import { Cask } from "../../src/client/cask-on-node.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../src/server/node/start-node.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 let node: StartedNode;

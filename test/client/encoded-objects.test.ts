@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { Cask } from "../../src/client/cask-on-node.ts";
-import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../src/server/node/start-node.ts";
 import { printedBy } from "../support/processes/printed.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { type Bucket, Cask, CaskError } from "../../src/client/cask-on-node.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { type StartedNode, startNode } from "../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../src/server/node/start-node.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const MIB = 2 ** 20;

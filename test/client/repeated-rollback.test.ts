@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cask } from "../../src/client/cask-on-node.ts";
-import { startNode } from "../../src/node/start-node.ts";
+import { startNode } from "../../src/server/node/start-node.ts";
 
 async function moment(): Promise<Date> {
   await sleep(50);

@@ -1,7 +1,7 @@
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { NodeRequests } from "../../src/client/node-requests.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
-import { Ring } from "../../src/placement/ring.ts";
+import { Ring } from "../../src/dht/placement/ring.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
 afterEach(() => jest.restoreAllMocks());

@@ -1,8 +1,8 @@
 import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
-import { assertIntended } from "../../src/backup/new-target.ts";
+import { assertIntended } from "../../src/cli/backup/new-target.ts";
 import { readBackupSetting, targetLabel } from "../../src/config/backup-setting.ts";
-import { isOnSameDevice } from "../../src/node/backup/same-device.ts";
+import { isOnSameDevice } from "../../src/server/node/backup/same-device.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 

@@ -5,7 +5,7 @@ import { type LoadedConfig, loadConfig } from "../../src/config/config.ts";
 import { GOSSIP_METADATA_REST_BYTES, readCertificate } from "../../src/config/rules.ts";
 import { SETTINGS } from "../../src/config/settings.ts";
 import type { Setting } from "../../src/config/validators.ts";
-import { ALL_NODES } from "../../src/peer/protocol.ts";
+import { ALL_NODES } from "../../src/dht/peer/protocol.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { SETTING_ROWS } from "../support/rules/setting-rows.ts";
 import { PROJECT_ROOT } from "../support/rules/source-files.ts";

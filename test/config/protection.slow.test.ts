@@ -5,7 +5,7 @@ import { loadConfig } from "../../src/config/config.ts";
 import { LOCAL_SECRET_PLACEHOLDER, withLocalSecret } from "../../src/config/local-secret.ts";
 import { resolveSettings } from "../../src/config/resolve.ts";
 import { backupPasswordIn } from "../../src/config/setting-files.ts";
-import { startNode } from "../../src/node/start-node.ts";
+import { startNode } from "../../src/server/node/start-node.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 

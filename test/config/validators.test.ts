@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
-import { readNeighbors } from "../../src/cluster/neighbor-address.ts";
 import { nearestName } from "../../src/config/nearest-name.ts";
 import { bytes, choice, flag, nodeId, period, rate, seconds, secret, url, whole } from "../../src/config/validators.ts";
+import { readNeighbors } from "../../src/dht/cluster/neighbor-address.ts";
 
 type Validator = (row: { readonly desc: string; readonly example: string }) => {
   readonly _parse: (text: string) => unknown;

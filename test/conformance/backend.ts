@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { type Key, keyOfBytes, keyOfHex } from "../../src/core/key.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../src/core/limits.ts";
 import { BufferPool, releaseBuffer } from "../../src/core/memory/buffer-pool.ts";
-import type { Backend, Stat } from "../../src/storage/backend.ts";
+import type { Backend, Stat } from "../../src/dht/storage/backend.ts";
 import { freeCount, pooledBytes } from "../support/storage/pooled-bytes.ts";
 import { bytesOf, collect, fetchBlob, listKeys, readAndClose, storeBlob } from "../support/storage/store-blob.ts";
 

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
-import { PUT_HEDGE_MS } from "../../src/blobs/replicate.ts";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
+import { PUT_HEDGE_MS } from "../../src/dht/blobs/replicate.ts";
 import { firstOrAll } from "../support/long-run.ts";
 import { whilePaused } from "../support/processes/paused-workers.ts";
 import { fetchFile, type NodeProcess, type ProcessCluster, post, until } from "../support/processes/processes.ts";

@@ -1,5 +1,5 @@
 import { SystemRandom } from "../../src/core/random.ts";
-import { S3Layout } from "../../src/storage/s3/layout.ts";
+import { S3Layout } from "../../src/dht/storage/s3/layout.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { type FAKE_S3, putObject, type S3Server } from "../support/s3/s3-server.ts";
 import { openS3 } from "../support/s3/s3-under-test.ts";

@@ -10,7 +10,7 @@ import {
   splitRange,
   WHOLE_RANGE,
 } from "../../src/core/key-range.ts";
-import { Ring } from "../../src/placement/ring.ts";
+import { Ring } from "../../src/dht/placement/ring.ts";
 import { KeySum } from "../support/storage/key-sum.ts";
 
 const hexes = fc.uint8Array({ minLength: 20, maxLength: 20 }).map((bytes) => Buffer.from(bytes).toString("hex"));

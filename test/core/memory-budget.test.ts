@@ -3,7 +3,7 @@ import { borrowableFractionOf, budgetOf, logBudget, memorySettingFor } from "../
 import { MIB } from "../../src/core/limits.ts";
 import { affordableServingCount, nodeBudgets, PROGRAM_BYTES, sizesFor } from "../../src/core/memory/budget.ts";
 import { BUSY_CHECK_MS, limitBufferGarbage } from "../../src/core/memory/buffer-garbage.ts";
-import { budgetCheck } from "../../src/node/memory.ts";
+import { budgetCheck } from "../../src/server/node/memory.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 

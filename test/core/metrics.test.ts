@@ -1,6 +1,6 @@
+import type { StatusContext } from "../../src/api/serving/context.ts";
 import { Metrics } from "../../src/core/metrics.ts";
-import { addGauges } from "../../src/node/gauges.ts";
-import type { StatusContext } from "../../src/serving/context.ts";
+import { addGauges } from "../../src/server/node/gauges.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 
 const REPAIR = {

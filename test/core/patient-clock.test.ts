@@ -1,5 +1,5 @@
 import { patient } from "../../src/core/async/patient-clock.ts";
-import { DISK_STALL_MS, WriteState } from "../../src/replica/write-state.ts";
+import { DISK_STALL_MS, WriteState } from "../../src/dht/replica/write-state.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { spyLog } from "../support/fakes/stub.ts";
 import { IDLE } from "../support/fakes/unwired.ts";

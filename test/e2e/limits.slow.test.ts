@@ -1,8 +1,8 @@
 /** A small part of `npm run campaign limits`. */
 
-import { ROUTES } from "../../src/protocol/routes.ts";
-import { COMMANDS } from "../../src/s3/admin/commands.ts";
-import { OPERATIONS } from "../../src/s3/operations.ts";
+import { COMMANDS } from "../../src/api/s3/admin/commands.ts";
+import { OPERATIONS } from "../../src/api/s3/operations.ts";
+import { ROUTES } from "../../src/api/schemas/routes.ts";
 import { http, page, s3 } from "../support/aged/probe.ts";
 import { COSTLY_FLOODS, type Flood, floodsOfTables, LONG_RULES } from "../support/limits/floods.ts";
 import { runFlood } from "../support/limits/run-flood.ts";

@@ -1,6 +1,6 @@
+import { takeConclusiveSnapshot } from "../../src/api/status/snapshot.ts";
 import { DAY_MS } from "../../src/core/limits.ts";
-import { HELP_AFTER_MS } from "../../src/repair/senders.ts";
-import { takeConclusiveSnapshot } from "../../src/serving/status/snapshot.ts";
+import { HELP_AFTER_MS } from "../../src/dht/repair/senders.ts";
 import { firstOrAll, IS_LONG_RUN, nightly } from "../support/long-run.ts";
 import { BlobSite } from "../support/sim/costs/blob-site.ts";
 import { completeOn } from "../support/sim/health/site.ts";

@@ -1,7 +1,7 @@
 import { keyOfBytes } from "../../src/core/key.ts";
 import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
-import type { FileSystem } from "../../src/storage/fs/file-system.ts";
-import { Inventory } from "../../src/storage/inventory.ts";
+import type { FileSystem } from "../../src/dht/storage/fs/file-system.ts";
+import { Inventory } from "../../src/dht/storage/inventory.ts";
 import { backendConformance } from "../conformance/backend.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { unwired } from "../support/fakes/unwired.ts";

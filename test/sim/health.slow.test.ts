@@ -1,5 +1,5 @@
-import { reasonsToKeep } from "../../src/serving/status/health/recovery.ts";
-import { measureConclusively } from "../../src/serving/status/snapshot.ts";
+import { reasonsToKeep } from "../../src/api/status/health/recovery.ts";
+import { measureConclusively } from "../../src/api/status/snapshot.ts";
 import { BlobSite } from "../support/sim/costs/blob-site.ts";
 import { EVENTS } from "../support/sim/health/events.ts";
 import { runHealth } from "../support/sim/health/run-health.ts";

@@ -1,4 +1,4 @@
-import { ALL_NODES } from "../../src/peer/protocol.ts";
+import { ALL_NODES } from "../../src/dht/peer/protocol.ts";
 import { firstOrAll, nightly } from "../support/long-run.ts";
 import { runSeed } from "../support/sim/run-seed.ts";
 

@@ -1,5 +1,5 @@
-import type { DiskBackend } from "../../src/storage/disk/disk-backend.ts";
-import type { FileSystem } from "../../src/storage/fs/file-system.ts";
+import type { DiskBackend } from "../../src/dht/storage/disk/disk-backend.ts";
+import type { FileSystem } from "../../src/dht/storage/fs/file-system.ts";
 import { IS_LONG_RUN, nightly } from "../support/long-run.ts";
 import { type CrashedStorage, crashAtRandomCalls } from "../support/sim/crashes.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";

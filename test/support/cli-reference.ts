@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { commandsBelow } from "../../src/cli/completion.ts";
-import { ADMIN_NOTE } from "../../src/cli/help.ts";
-import { program } from "../../src/cli/program.ts";
+import { commandsBelow } from "../../src/cli/commands/completion.ts";
+import { ADMIN_NOTE } from "../../src/cli/commands/help.ts";
+import { program } from "../../src/cli/commands/program.ts";
 
 /** Returns the text of docs/cli-reference.md, with the commands in the groups of `cask --help`. */
 export function cliReference(): string {
@@ -12,7 +12,7 @@ export function cliReference(): string {
     .filter((command) => command.name() !== "help");
   const blocks = [
     "# CLI reference",
-    "<!-- Generated from src/cli/ by `node test/support/write-cli-reference.ts`. Edit the commands, not this page. -->",
+    "<!-- Generated from src/cli/commands/ by `node test/support/write-cli-reference.ts`. Edit the commands, not this page. -->",
     "This page lists every command with its options. [The CLI](command-line.md) is an introduction, and\n[`cask server`](server.md) and [`cask mc`](minio-reference.md#set-up-scripts) have further details of their own.",
     asMarkdown(ADMIN_NOTE),
     "These options apply to all commands except `server` and `mc`:",

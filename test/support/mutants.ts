@@ -54,53 +54,63 @@ export const MUTANTS: readonly Mutant[] = [
     what: "an upload is acknowledged with all replicas on one machine",
     edits: [
       {
-        file: "src/blobs/replicate.ts",
+        file: "src/dht/blobs/replicate.ts",
         from: "meetsQuorum(this.holders, this.quorum)",
         to: "this.holders.length >= this.quorum.replicaCount",
       },
     ],
-    test: "test/blobs/replicate.test.ts",
+    test: "test/dht/blobs/replicate.test.ts",
   },
   {
     name: "refill-obeys-block",
     what: "a node that is refilling its metadata forgets a peer's public access block when that peer fails",
     edits: [
       {
-        file: "src/buckets/bucket-statements.ts",
+        file: "src/model/buckets/bucket-statements.ts",
         from: "ignoresAcls: ignoresPublicAcls(settings)",
         to: "ignoresAcls: false",
       },
     ],
-    test: "test/buckets/settings-of-peers.test.ts",
+    test: "test/model/buckets/settings-of-peers.test.ts",
   },
   {
     name: "plaintext-secret",
     what: "each drive holds the cluster secret in the clear, although there is a master key",
-    edits: [{ file: "src/encryption/secret-file.ts", from: "const lines = keyring.isEmpty", to: "const lines = true" }],
-    test: "test/launch/secrets.slow.test.ts",
+    edits: [
+      { file: "src/model/encryption/secret-file.ts", from: "const lines = keyring.isEmpty", to: "const lines = true" },
+    ],
+    test: "test/server/launch/secrets.slow.test.ts",
   },
   {
     name: "backup-needs-drive",
     what: "only the generated cluster secret decrypts the access keys and policies in a backup",
     edits: [
-      { file: "src/launch/cluster-secret.ts", from: "isGenerated: !given && !derived", to: "isGenerated: false" },
+      {
+        file: "src/server/launch/cluster-secret.ts",
+        from: "isGenerated: !given && !derived",
+        to: "isGenerated: false",
+      },
     ],
-    test: "test/launch/secrets.slow.test.ts",
+    test: "test/server/launch/secrets.slow.test.ts",
   },
   {
     name: "purge-leaves-plaintext",
     what: "a purge leaves deleted data in segments that are mostly in use",
     edits: [
-      { file: "src/objects/gc/erasure.ts", from: "if (task !== this.begunTask) segments?.beginErasure();", to: "" },
+      {
+        file: "src/model/objects/gc/erasure.ts",
+        from: "if (task !== this.begunTask) segments?.beginErasure();",
+        to: "",
+      },
     ],
-    test: "test/encryption/encryption.slow.test.ts",
+    test: "test/model/encryption/encryption.slow.test.ts",
   },
   {
     name: "blob not synced",
     what: "a blob's file is not synced before it gets its name",
     edits: [
       {
-        file: "src/storage/fs/staged-file.ts",
+        file: "src/dht/storage/fs/staged-file.ts",
         from: "if (!this.durable) await this.open().sync();",
         to: "",
       },
@@ -111,7 +121,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "the folder is not synced after a rename",
     edits: [
       {
-        file: "src/storage/disk/file-store.ts",
+        file: "src/dht/storage/disk/file-store.ts",
         from: "      await syncFolder(files, layout.folder(key));\n    } catch (error) {\n      this.syncHasFailed = true;",
         to: "    } catch (error) {\n      this.syncHasFailed = true;",
       },
@@ -122,7 +132,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "an upload is acknowledged because a replica exists, without reading its bytes",
     edits: [
       {
-        file: "src/storage/disk/file-store.ts",
+        file: "src/dht/storage/disk/file-store.ts",
         from: "return { is: await judge(copy, key, staged), isLegacy: copy.isLegacy, path: copy.path };",
         to: 'await judge(copy, key, staged); return { is: "equal", isLegacy: copy.isLegacy, path: copy.path };',
       },
@@ -133,7 +143,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a corrupt replica is overwritten in place without being truncated",
     edits: [
       {
-        file: "src/storage/disk/file-store.ts",
+        file: "src/dht/storage/disk/file-store.ts",
         from: "    await staged.toDurableFile(); // on a full disk the old replica stays in place\n",
         to:
           "    const inPlace = await files.open(corrupt.path, 1);\n    let at = 0;\n    for await (const chunk of staged.read()) {\n" +
@@ -146,7 +156,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "bytes from the disk and from other nodes are sent without being verified",
     edits: [
       {
-        file: "src/replica/verify.ts",
+        file: "src/dht/replica/verify.ts",
         from: "  if (!matches) throw new",
         to: "  if (!matches && digest.length === 0) throw new",
       },
@@ -157,12 +167,12 @@ export const MUTANTS: readonly Mutant[] = [
     what: "an upload that is aborted is stored under the hash of the received bytes",
     edits: [
       {
-        file: "src/replica/staged-upload.ts",
+        file: "src/dht/replica/staged-upload.ts",
         from: "    for await (const chunk of chunks) {",
         to: "    for await (const chunk of untilItBreaks(chunks)) {",
       },
       {
-        file: "src/replica/staged-upload.ts",
+        file: "src/dht/replica/staged-upload.ts",
         from: "export function tooLarge(maxBytes: number, sizeBytes?: number): CaskError {",
         to:
           "async function* untilItBreaks(chunks: AsyncIterable<Uint8Array>) {\n  try {\n    yield* chunks;\n  } catch (_error) {\n    return;\n  }\n}\n\n" +
@@ -174,14 +184,14 @@ export const MUTANTS: readonly Mutant[] = [
     name: "transfer without key",
     what: "a replica is sent without its key, so that corrupt bytes are stored under their own hash",
     edits: [
-      { file: "src/replica/staged-upload.ts", from: "    expected: key,\n", to: "    expected: undefined,\n" },
+      { file: "src/dht/replica/staged-upload.ts", from: "    expected: key,\n", to: "    expected: undefined,\n" },
       {
-        file: "src/replica/local-peer.ts",
+        file: "src/dht/replica/local-peer.ts",
         from: "const { stage } = await stageInTime",
         to: "const { key: actual, stage } = await stageInTime",
       },
       {
-        file: "src/replica/local-peer.ts",
+        file: "src/dht/replica/local-peer.ts",
         from: "this.commitStage(key, stage, purpose).finally",
         to: "this.commitStage(actual, stage, purpose).finally",
       },
@@ -192,7 +202,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node with CASK_WRITEABLE=false accepts blobs",
     edits: [
       {
-        file: "src/replica/write-state.ts",
+        file: "src/dht/replica/write-state.ts",
         from: 'if (!this.options.writeable) return "CASK_WRITEABLE is false";',
         to: "",
       },
@@ -208,12 +218,12 @@ export const MUTANTS: readonly Mutant[] = [
         to: '    if (!this.disk.lock(file, this) && root === "") throw',
       },
       {
-        file: "src/blobs/replicate.ts",
+        file: "src/dht/blobs/replicate.ts",
         from: "this.copies.set(store, { node: node.uuid, store, outcome });",
         to: "this.copies.set(node.uuid, { node: node.uuid, store, outcome });",
       },
       {
-        file: "src/repair/ask-nodes.ts",
+        file: "src/dht/repair/ask-nodes.ts",
         from: "stores.get(key)?.add(vouch.store)",
         to: "stores.get(key)?.add(node.uuid)",
       },
@@ -224,7 +234,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "an upload succeeds with one replica",
     edits: [
       {
-        file: "src/blobs/replicate.ts",
+        file: "src/dht/blobs/replicate.ts",
         from: "success: this.isEnough,",
         to: "success: copies.length >= 1,",
       },
@@ -235,7 +245,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a replica is trimmed although no other node has vouched for its own",
     edits: [
       {
-        file: "src/repair/trim.ts",
+        file: "src/dht/repair/trim.ts",
         from: "vouches.confirmedBy(view.keptReplicas)",
         to: "vouches.confirmedBy(0)",
       },
@@ -246,12 +256,12 @@ export const MUTANTS: readonly Mutant[] = [
     what: "trimming continues although nodes have different replication settings",
     edits: [
       {
-        file: "src/repair/trim.ts",
+        file: "src/dht/repair/trim.ts",
         from: "if (disagreements.length > 0) return",
         to: "if (disagreements.length < 0) return",
       },
       {
-        file: "src/replica/vouch-server.ts",
+        file: "src/dht/replica/vouch-server.ts",
         from: "if (own.replication !== replication || own.maxReplication !== maxReplication) {",
         to: "if (replication < 0 || maxReplication < 0) {",
       },
@@ -262,17 +272,17 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a second process with the same UUID is not refused",
     edits: [
       {
-        file: "src/cluster/heartbeat.ts",
+        file: "src/dht/cluster/heartbeat.ts",
         from: "      if (!isSameProcess(nodeInfo, own)) {",
         to: '      if (own.uuid === "") {',
       },
       {
-        file: "src/cluster/heartbeat.ts",
+        file: "src/dht/cluster/heartbeat.ts",
         from: "    if (isSameProcess(answer, cluster.nodeInfo())) return null;",
         to: '    if (answer.uuid !== "") return null;',
       },
       {
-        file: "src/cluster/heartbeat.ts",
+        file: "src/dht/cluster/heartbeat.ts",
         from: "return answer.uuid === known.uuid && !isSameProcess(answer, nodeInfo);",
         to: 'return answer.uuid === "";',
       },
@@ -285,12 +295,12 @@ export const MUTANTS: readonly Mutant[] = [
     options: ["--seeds", "20000"],
     edits: [
       {
-        file: "src/replica/trim-marks.ts",
+        file: "src/dht/replica/trim-marks.ts",
         from: "const watch = { key, wasMarked: this.isMarked(key) };",
         to: "const watch = { key, wasMarked: false };",
       },
       {
-        file: "src/replica/trim-marks.ts",
+        file: "src/dht/replica/trim-marks.ts",
         from: "    for (const watch of this.watches) if (watch.key === key) watch.wasMarked = true;\n",
         to: "",
       },
@@ -301,7 +311,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node vouches for a replica without reading it",
     edits: [
       {
-        file: "src/replica/vouch-server.ts",
+        file: "src/dht/replica/vouch-server.ts",
         from: 'if (!(await verify(copy.body, key))) return NO("its replica is corrupt");',
         to: "copy.body.close();",
       },
@@ -311,13 +321,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: "members not learned",
     what: "members that other nodes know are not added, so that they are not asked before a 404",
     edits: [
-      { file: "src/cluster/heartbeat.ts", from: "[...answer.neighbors, answer]", to: "[]" },
+      { file: "src/dht/cluster/heartbeat.ts", from: "[...answer.neighbors, answer]", to: "[]" },
       {
-        file: "src/cluster/heartbeat.ts",
+        file: "src/dht/cluster/heartbeat.ts",
         from: "    await cluster.learn(isUndecided ? [] : nodeInfo.neighbors);\n",
         to: "",
       },
-      { file: "src/cluster/heartbeat.ts", from: "[...nodeInfo.neighbors, nodeInfo]", to: "[]" },
+      { file: "src/dht/cluster/heartbeat.ts", from: "[...nodeInfo.neighbors, nodeInfo]", to: "[]" },
     ],
   },
   {
@@ -325,7 +335,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node with a replaced disk reports blobs as absent instead of unknown",
     edits: [
       {
-        file: "src/replica/local-peer.ts",
+        file: "src/dht/replica/local-peer.ts",
         from: "    if (isIncomplete()) {",
         to: "    if (isIncomplete() && key.length === 0) {",
       },
@@ -335,7 +345,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "segment not synced",
     what: "records are acknowledged before their segment is synced",
     edits: [
-      { file: "src/storage/segments/writer.ts", from: "? constants.O_DSYNC : 0", to: "? constants.O_NOCTTY : 0" },
+      { file: "src/dht/storage/segments/writer.ts", from: "? constants.O_DSYNC : 0", to: "? constants.O_NOCTTY : 0" },
     ],
   },
   {
@@ -343,7 +353,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "compaction deletes a segment before its replicas are moved",
     edits: [
       {
-        file: "src/storage/segments/compaction.ts",
+        file: "src/dht/storage/segments/compaction.ts",
         from: "    const corrupt = await this.move(",
         to: "    await segments.drop(segment); const corrupt = await this.move(",
       },
@@ -352,14 +362,16 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "missing segment ignored",
     what: "a start without one of the segments reports its replicas as absent",
-    edits: [{ file: "src/storage/segments/recovery.ts", from: "hasLost: this.lostCount > 0,", to: "hasLost: false," }],
+    edits: [
+      { file: "src/dht/storage/segments/recovery.ts", from: "hasLost: this.lostCount > 0,", to: "hasLost: false," },
+    ],
   },
   {
     name: "segment header not repaired",
     what: "damaged segment headers are not repaired while the node runs",
     edits: [
       {
-        file: "src/storage/disk/disk-backend.ts",
+        file: "src/dht/storage/disk/disk-backend.ts",
         from: "await this.segments.restoreHeaders();",
         to: "await Promise.resolve();",
       },
@@ -370,7 +382,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a 404 relies on the current write quorum instead of the lowest one ever used",
     edits: [
       {
-        file: "src/cluster/cluster.ts",
+        file: "src/dht/cluster/cluster.ts",
         from: "leastReplicas: Math.min(this.leastReplicas, ...this.membership.all().map((m) => leastReplicasOf(m.nodeInfo))),",
         to: "leastReplicas: Math.min(this.writeQuorum, ...this.membership.all().map((m) => m.nodeInfo.write_quorum)),",
       },
@@ -381,7 +393,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: "a node applies a part of the changes of another one, and remembers them all as seen",
     edits: [
       {
-        file: "src/metadata/store/apply-answer.ts",
+        file: "src/model/metadata/store/apply-answer.ts",
         from: "= mergeAll(db, versions);",
         to: "= mergeAll(db, versions.slice(0, 1));",
       },
@@ -390,10 +402,10 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "row purged early",
     what: "a deleted version is forgotten before all members know of its deletion",
-    test: "test/metadata/store/table-limits.test.ts",
+    test: "test/model/metadata/store/table-limits.test.ts",
     edits: [
       {
-        file: "src/metadata/store/gc.ts",
+        file: "src/model/metadata/store/gc.ts",
         from: "const isSeen = (seenByAll[name] ?? 0) >= number;",
         to: "const isSeen = true;",
       },
@@ -405,7 +417,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/metadata/store/cluster-clock.ts",
+        file: "src/model/metadata/store/cluster-clock.ts",
         from: "return offsetMs === undefined ? null : Math.round(nowMs + offsetMs);",
         to: "return offsetMs === undefined ? null : this.own.wallMs();",
       },
@@ -417,7 +429,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/objects/gc/garbage-collector.ts",
+        file: "src/model/objects/gc/garbage-collector.ts",
         from: "    if (!(await this.catchUp())) return { afterMs: CATCH_UP_RETRY_MS };\n",
         to: "",
       },
@@ -429,7 +441,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/objects/objects.ts",
+        file: "src/model/objects/objects.ts",
         from: "let markerId: string | null = null;",
         to: "let markerId: string | null = null; if (metastore.table.hasDeleteMarker(bucket, name)) return { id: name, details: {} };",
       },
@@ -438,10 +450,10 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "repeated completion not spread",
     what: "a repeated completion of an upload succeeds because this node has noted the first one, which failed",
-    test: "test/objects/multipart/multipart-uploads.test.ts",
+    test: "test/model/objects/multipart/multipart-uploads.test.ts",
     edits: [
       {
-        file: "src/objects/multipart/multipart-uploads.ts",
+        file: "src/model/objects/multipart/multipart-uploads.ts",
         from: '    await replicator.write({ ...NO_CHANGE, quorum: isConditional ? "majority" : undefined });\n',
         to: "",
       },
@@ -450,10 +462,10 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "old list not noticed",
     what: "a node does not notice that an older copy of its metadata database was put back",
-    test: "test/metadata/replication/generation-token.test.ts",
+    test: "test/model/metadata/replication/generation-token.test.ts",
     edits: [
       {
-        file: "src/metadata/replication/generation-token.ts",
+        file: "src/model/metadata/replication/generation-token.ts",
         from: "!metastore.table.tokens().includes(saved)",
         to: 'metastore.table.tokens().includes("")',
       },
@@ -465,7 +477,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/metadata/store/codec.ts",
+        file: "src/model/metadata/store/codec.ts",
         from: "stored.shownMs ?? timeOfId(id)",
         to: "timeOfId(id)",
       },
@@ -477,7 +489,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/objects/multipart/multipart-uploads.ts",
+        file: "src/model/objects/multipart/multipart-uploads.ts",
         from: "publish({ expected, upload })",
         to: 'publish({ expected, upload }).finally(() => metastore.write("endParts", id))',
       },
@@ -486,10 +498,10 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "deleted name used again",
     what: "an object that was deleted through Cockatiel's API returns if another client sent it again meanwhile",
-    test: "test/metadata/store/unique-keys.test.ts",
+    test: "test/model/metadata/store/unique-keys.test.ts",
     edits: [
       {
-        file: "src/metadata/store/changes.ts",
+        file: "src/model/metadata/store/changes.ts",
         from: "return known === undefined ||",
         to: 'return known !== "" ||',
       },
@@ -498,7 +510,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "placement tables without tie-break",
     what: "of two placement tables with the same version, each node keeps its own",
-    edits: [{ file: "src/placement/table.ts", from: "  return digest > otherDigest;", to: "  return false;" }],
+    edits: [{ file: "src/dht/placement/table.ts", from: "  return digest > otherDigest;", to: "  return false;" }],
   },
   ...PROTOCOL_MUTANTS,
   ...PAST_MUTANTS,

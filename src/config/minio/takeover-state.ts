@@ -2,7 +2,7 @@
 import { stat } from "node:fs/promises";
 import path from "node:path";
 import * as v from "valibot";
-import { StateFile } from "../../storage/fs/state-file.ts";
+import { StateFile } from "../../dht/storage/fs/state-file.ts";
 
 export const MINIO_FOLDER = ".minio.sys";
 export const TAKEOVER_FILE = "takeover.json";

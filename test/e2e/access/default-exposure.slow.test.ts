@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { request } from "node:http";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { previewStart } from "../../../src/launch/preview.ts";
+import { previewStart } from "../../../src/server/launch/preview.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { INHERITED, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";

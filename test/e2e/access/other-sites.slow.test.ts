@@ -1,7 +1,7 @@
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
-import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { CHROMIUM, launchBrowser, logIn } from "../../support/processes/browser.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 

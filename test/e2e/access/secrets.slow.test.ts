@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { StatusOfAll } from "../../../src/protocol/status.ts";
+import type { StatusOfAll } from "../../../src/api/schemas/status.ts";
 import { eventually, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 

@@ -34,7 +34,11 @@ const ADVISED_COMMANDS = [
   // biome-ignore lint/suspicious/noTemplateCurlyInString: as the source has it
   "cask rm ${key}",
 ];
-const MESSAGE_SOURCES = ["src/backup/**/*.ts", "src/cli/backup*.ts", "src/serving/status/health/backup-notices.ts"];
+const MESSAGE_SOURCES = [
+  "src/cli/backup/**/*.ts",
+  "src/cli/commands/backup*.ts",
+  "src/api/status/health/backup-notices.ts",
+];
 /** These strings in the sources only look like commands. */
 const ENCRYPTION_PURPOSES = ["cask backup key", "cask backup names"];
 const PASSWORD = { CASK_BACKUP_PASSWORD: "four words and a 5th" };

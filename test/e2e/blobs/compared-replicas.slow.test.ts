@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { keyOfBytes } from "../../../src/core/key.ts";
-import { HEADER, PATH } from "../../../src/peer/protocol.ts";
-import { BlockFingerprints } from "../../../src/replica/fingerprints.ts";
-import { digestOfFingerprints, encodeFingerprints } from "../../../src/replica/stored-fingerprints.ts";
+import { HEADER, PATH } from "../../../src/dht/peer/protocol.ts";
+import { BlockFingerprints } from "../../../src/dht/replica/fingerprints.ts";
+import { digestOfFingerprints, encodeFingerprints } from "../../../src/dht/replica/stored-fingerprints.ts";
 import { ProcessCluster, post, SECRET } from "../../support/processes/processes.ts";
 
 jest.setTimeout(120_000);

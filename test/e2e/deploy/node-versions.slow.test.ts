@@ -9,8 +9,8 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { promisify } from "node:util";
+import { TESTED_NODE_MAJORS } from "../../../src/api/http/transfer/send-threads.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
-import { TESTED_NODE_MAJORS } from "../../../src/http/transfer/send-threads.ts";
 import { firstOrAll, nightly } from "../../support/long-run.ts";
 import { INHERITED, ProcessCluster, until } from "../../support/processes/processes.ts";
 import { sourceFiles } from "../../support/rules/source-files.ts";
@@ -31,10 +31,10 @@ const newest: string = jsonIn("test/fixtures/newest-node/package.json").optional
 
 /** These fail if Node.js changes an undocumented part of its sockets or HTTP parser that cask relies on. */
 const TESTS_OF_INTERNALS = [
-  "test/http/server/server.test.ts",
-  "test/http/server/pipelining.test.ts",
-  "test/http/transfer/fast-path.test.ts",
-  "test/http/transfer/socket-loan.test.ts",
+  "test/api/http/server/server.test.ts",
+  "test/api/http/server/pipelining.test.ts",
+  "test/api/http/transfer/fast-path.test.ts",
+  "test/api/http/transfer/socket-loan.test.ts",
   "test/core/buffer-pool.test.ts",
 ];
 

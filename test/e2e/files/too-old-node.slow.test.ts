@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import type { StatusOfAll } from "../../../src/protocol/status.ts";
+import type { StatusOfAll } from "../../../src/api/schemas/status.ts";
 import { buildRelease, whyNoRelease } from "../../support/processes/old-release.ts";
 import {
   eventually,

@@ -1,8 +1,8 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { encodeMessage, encodeStreamMessage } from "../../../src/gossip/wire/message-codec.ts";
-import { type PacketMessage, type PushPull, VSN } from "../../../src/gossip/wire/messages.ts";
+import { encodeMessage, encodeStreamMessage } from "../../../src/dht/gossip/wire/message-codec.ts";
+import { type PacketMessage, type PushPull, VSN } from "../../../src/dht/gossip/wire/messages.ts";
 import { ProcessCluster, SECRET, type Status, until } from "../../support/processes/processes.ts";
 
 let cluster: ProcessCluster;

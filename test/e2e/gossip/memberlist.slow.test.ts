@@ -1,4 +1,4 @@
-import { deriveGossipKey } from "../../../src/gossip/wire/encryption.ts";
+import { deriveGossipKey } from "../../../src/dht/gossip/wire/encryption.ts";
 import { MemberlistPeer, whyNoMemberlist } from "../../support/gossip/memberlist-peer.ts";
 import { firstOrAll, nightly } from "../../support/long-run.ts";
 import {

@@ -30,7 +30,7 @@ const probe = process.getuid?.() === 0 ? spawnSync("iptables", ["-w", "-L", "INP
 if (!probe) console.log("tcp-only.test: skipped, needs root and iptables to drop UDP");
 const withIptables = probe ? test : test.skip;
 
-// test/gossip/simulation.slow.test.ts checks how long each of these may take.
+// test/dht/gossip/simulation.slow.test.ts checks how long each of these may take.
 withIptables(
   "with UDP blocked, all nodes stay alive, and learn of joins, leaves and deaths",
   async () => {

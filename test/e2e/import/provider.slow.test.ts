@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { join } from "node:path";
-import { DEFAULTS } from "../../../src/buckets/settings.ts";
+import { DEFAULTS } from "../../../src/model/buckets/settings.ts";
 import { allow, deny, forEverybody } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";

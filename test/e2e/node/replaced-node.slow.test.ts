@@ -1,4 +1,4 @@
-import type { StatusOfAll } from "../../../src/protocol/status.ts";
+import type { StatusOfAll } from "../../../src/api/schemas/status.ts";
 import { eventually, ProcessCluster } from "../../support/processes/processes.ts";
 
 test("the status names the UUID of a dead plain node, and says that it is awaited once another has its address", async () => {

@@ -31,7 +31,7 @@ test.each([
   ["an unhandled rejection", "Promise.reject(error)"],
   ["a logged error", LOGGED],
 ])("the stack trace of %s in cask server names the source file and line", async (_name, fault) => {
-  const source = "src/node/run-node.ts";
+  const source = "src/server/node/run-node.ts";
   const lines = readFileSync(source, "utf8").split("\n");
   const line = lines.findIndex((text) => text.includes('process.on("SIGHUP"')) + 1;
   expect(await serverWith(fault)).toContain(`${source}:${line}:`);

@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { Browser, Page } from "playwright-core";
-import { operations } from "../../../src/console/dashboard/operations.ts";
-import type { Status } from "../../../src/serving/status/status.ts";
+import { operations } from "../../../src/api/console/dashboard/operations.ts";
+import type { Status } from "../../../src/api/status/status.ts";
 import { nightly } from "../../support/long-run.ts";
 import { accessibilityProblems, CHROMIUM, launchBrowser, menuOf, openPage } from "../../support/processes/browser.ts";
 import { eventually, type NodeProcess, ProcessCluster, SECRET } from "../../support/processes/processes.ts";

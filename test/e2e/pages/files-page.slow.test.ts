@@ -1,5 +1,5 @@
 import type { Browser, Page } from "playwright-core";
-import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { nightly } from "../../support/long-run.ts";
 import { CHROMIUM, launchBrowser, logIn, menuOf, openPage } from "../../support/processes/browser.ts";
 

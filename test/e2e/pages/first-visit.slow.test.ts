@@ -1,6 +1,6 @@
 import type { Browser, Page } from "playwright-core";
 import { Cask } from "../../../src/client/cask-on-node.ts";
-import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { accessibilityProblems, CHROMIUM, launchBrowser, logIn, openPage } from "../../support/processes/browser.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of a first visit: chromium is not installed");

@@ -1,7 +1,7 @@
 import * as S3 from "@aws-sdk/client-s3";
 import type { Browser, Page } from "playwright-core";
 import { Cask } from "../../../src/client/cask-on-node.ts";
-import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import {
   accessibilityProblems,
   CHROMIUM,

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
-import type { StartedNode } from "../../../src/node/start-node.ts";
+import type { StartedNode } from "../../../src/server/node/start-node.ts";
 import { BOSS } from "../../support/access/policies.ts";
 import { CHROMIUM, launchBrowser, logIn, menuOf, openPage, settingLine } from "../../support/processes/browser.ts";
 import { FIREFOX, Firefox } from "../../support/processes/firefox.ts";

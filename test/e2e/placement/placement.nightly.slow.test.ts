@@ -1,4 +1,4 @@
-import type { PlacementTable } from "../../../src/placement/table.ts";
+import type { PlacementTable } from "../../../src/dht/placement/table.ts";
 import { type NodeProcess, type NodeSettings, ProcessCluster, post, until } from "../../support/processes/processes.ts";
 import { type Load, restart, underLoad, untilServed } from "../../support/processes/rolling-restart.ts";
 import { bytesOf } from "../../support/storage/store-blob.ts";

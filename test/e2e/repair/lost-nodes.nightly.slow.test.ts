@@ -35,7 +35,7 @@ test("with CASK_REPLICATION=2, uploads succeed with two replicas while one of th
   }
 }, 60_000);
 
-// test/blobs/ checks with a manual clock how long a silent node may delay them.
+// test/dht/blobs/ checks with a manual clock how long a silent node may delay them.
 test("with one node suspended, downloads and uploads go on", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "2" });
   const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];

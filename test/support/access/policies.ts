@@ -1,4 +1,4 @@
-import { startNode } from "../../../src/node/start-node.ts";
+import { startNode } from "../../../src/server/node/start-node.ts";
 import { librarySigner } from "../s3/library-signer.ts";
 import { type Answered, type Credentials, sendRaw, sendSigned } from "../s3/signed-request.ts";
 

@@ -1,9 +1,9 @@
 /** Compares the probes and jobs with the tables of routes, so that a new route can't stay unmeasured. */
 
-import { PATH } from "../../../src/peer/protocol.ts";
-import { ROUTES, routeAt } from "../../../src/protocol/routes.ts";
-import { COMMANDS } from "../../../src/s3/admin/commands.ts";
-import { OPERATIONS } from "../../../src/s3/operations.ts";
+import { COMMANDS } from "../../../src/api/s3/admin/commands.ts";
+import { OPERATIONS } from "../../../src/api/s3/operations.ts";
+import { ROUTES, routeAt } from "../../../src/api/schemas/routes.ts";
+import { PATH } from "../../../src/dht/peer/protocol.ts";
 import { HTTP_PROBES } from "./http-probes.ts";
 import { BACKGROUND_JOBS, LONG_REQUESTS } from "./jobs.ts";
 import { ADMIN_PATH, S3_PROBES } from "./s3-probes.ts";

@@ -1,9 +1,9 @@
 /** The routes of the HTTP API, the console and the peer protocol. `jobs.ts` has those that read the whole store. */
 
 import { hash } from "node:crypto";
-import { DEFAULTS } from "../../../src/buckets/settings.ts";
 import { FIRST_KEY } from "../../../src/core/key-range.ts";
-import { PATH } from "../../../src/peer/protocol.ts";
+import { PATH } from "../../../src/dht/peer/protocol.ts";
+import { DEFAULTS } from "../../../src/model/buckets/settings.ts";
 import { ROOT } from "../machines/machine.ts";
 import { BUCKETS, HOT_KEY, objectKeyAt, WAITING_JOB } from "./generator.ts";
 import { form, http, page, peer } from "./probe.ts";

@@ -1,13 +1,13 @@
 import { hash } from "node:crypto";
 import { join } from "node:path";
-import { SYSTEM_BUCKET } from "../../../src/metadata/object-version.ts";
-import { recount } from "../../../src/metadata/store/changes.ts";
-import { withChecksum } from "../../../src/metadata/store/checksum.ts";
-import { stampAt } from "../../../src/metadata/store/events/stamps.ts";
-import { idAt } from "../../../src/metadata/store/order.ts";
-import { SqliteFile } from "../../../src/metadata/store/sqlite-file.ts";
-import { GONE, LIVE, MARKER_SIZE } from "../../../src/metadata/store/stored-row.ts";
-import { encodeFooter } from "../../../src/replica/footer.ts";
+import { encodeFooter } from "../../../src/dht/replica/footer.ts";
+import { SYSTEM_BUCKET } from "../../../src/model/metadata/object-version.ts";
+import { recount } from "../../../src/model/metadata/store/changes.ts";
+import { withChecksum } from "../../../src/model/metadata/store/checksum.ts";
+import { stampAt } from "../../../src/model/metadata/store/events/stamps.ts";
+import { idAt } from "../../../src/model/metadata/store/order.ts";
+import { SqliteFile } from "../../../src/model/metadata/store/sqlite-file.ts";
+import { GONE, LIVE, MARKER_SIZE } from "../../../src/model/metadata/store/stored-row.ts";
 import { IDLE } from "../fakes/unwired.ts";
 import { SegmentAppender } from "./segment-appender.ts";
 

@@ -9,7 +9,7 @@ import {
   recordBytes,
   SEGMENT_HEADER_BYTES,
   SegmentSalt,
-} from "../../../src/storage/segments/record-format.ts";
+} from "../../../src/dht/storage/segments/record-format.ts";
 
 const SEGMENT_BYTES = 120 * 2 ** 20;
 

@@ -8,7 +8,7 @@ import { text } from "node:stream/consumers";
 import { isDeepStrictEqual } from "node:util";
 import { DAY_MS } from "../../../src/core/limits.ts";
 import { VERSION } from "../../../src/core/version.ts";
-import { HEADER } from "../../../src/peer/protocol.ts";
+import { HEADER } from "../../../src/dht/peer/protocol.ts";
 import { alone } from "../machines/commands.ts";
 import type { Fleet } from "../machines/fleet.ts";
 import { type Machine, PORTS, ROOT, type Variables } from "../machines/machine.ts";

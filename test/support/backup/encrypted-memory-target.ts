@@ -1,4 +1,4 @@
-import { EncryptedTarget } from "../../../src/backup/encryption/encrypted-target.ts";
+import { EncryptedTarget } from "../../../src/cli/backup/encryption/encrypted-target.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { streamOf } from "../fakes/stub.ts";

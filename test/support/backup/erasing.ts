@@ -1,8 +1,8 @@
 import { gunzipSync } from "node:zlib";
-import { checkBackup } from "../../../src/backup/check.ts";
-import { Rounds } from "../../../src/backup/continuous/rounds.ts";
-import { eraseFromBackup } from "../../../src/backup/erasing/erase.ts";
-import type { Target } from "../../../src/backup/target.ts";
+import { checkBackup } from "../../../src/cli/backup/check.ts";
+import { Rounds } from "../../../src/cli/backup/continuous/rounds.ts";
+import { eraseFromBackup } from "../../../src/cli/backup/erasing/erase.ts";
+import type { Target } from "../../../src/cli/backup/target.ts";
 import { readBackupSetting } from "../../../src/config/backup-setting.ts";
 import { parsePlace } from "../../../src/core/place.ts";
 import type { MeasuredTarget } from "./memory-target.ts";

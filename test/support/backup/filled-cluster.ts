@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHash, hash } from "node:crypto";
 import { Upload } from "@aws-sdk/lib-storage";
 import { request } from "undici";
-import type { BackupLine } from "../../../src/protocol/backup.ts";
+import type { BackupLine } from "../../../src/api/schemas/backup.ts";
 import { freePorts } from "../processes/free-ports.ts";
 import { ProcessCluster, SECRET, until } from "../processes/processes.ts";
 import { s3ClientFor } from "../s3/s3-client.ts";

@@ -1,5 +1,5 @@
+import type { ContinuousBackupStatus } from "../../../src/api/schemas/continuous-backup.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
-import type { ContinuousBackupStatus } from "../../../src/protocol/continuous-backup.ts";
 import { until } from "../processes/processes.ts";
 import { ROOT, type Server } from "../takeover/server.ts";
 

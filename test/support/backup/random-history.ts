@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { listSnapshots } from "../../../src/backup/snapshot.ts";
+import { listSnapshots } from "../../../src/cli/backup/snapshot.ts";
 import { hasCode } from "../../../src/core/errors.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { MemoryTarget } from "./memory-target.ts";

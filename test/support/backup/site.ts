@@ -1,12 +1,12 @@
-import { type BackupOptions, type BackupResult, backUp } from "../../../src/backup/back-up.ts";
-import { removeOld } from "../../../src/backup/keep.ts";
-import { type RestoreOptions, type RestoreResult, restore } from "../../../src/backup/restore.ts";
-import type { Target } from "../../../src/backup/target.ts";
+import { type BackupOptions, type BackupResult, backUp } from "../../../src/cli/backup/back-up.ts";
+import { removeOld } from "../../../src/cli/backup/keep.ts";
+import { type RestoreOptions, type RestoreResult, restore } from "../../../src/cli/backup/restore.ts";
+import type { Target } from "../../../src/cli/backup/target.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { parseKeep } from "../../../src/config/backup-setting.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { hasCode } from "../../../src/core/errors.ts";
-import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 24 * HOUR_MS;

@@ -1,4 +1,4 @@
-"""Prints an object of the newest snapshot in an encrypted folder, by the rules of docs/formats.md.
+"""Prints an object of the newest snapshot in an encrypted folder, by the rules of docs/internals/formats.md.
 
 Usage: CASK_BACKUP_PASSWORD=... python3 read-encrypted-backup.py FOLDER BUCKET KEY. Needs `pip install tink cryptography`.
 """

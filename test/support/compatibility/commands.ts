@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import type { Checkout } from "./checkout.ts";
 
 export async function* commands(checkout: Checkout): AsyncIterable<string> {
-  const { program } = await checkout.import("src/cli/program.ts");
+  const { program } = await checkout.import("src/cli/commands/program.ts");
   yield* commandTree("cask", program({}));
   yield* serverFlags(checkout);
   yield* mcCommands(checkout);
@@ -34,7 +34,9 @@ function* serverFlags(checkout: Checkout): Iterable<string> {
 }
 
 async function* mcCommands(checkout: Checkout): AsyncIterable<string> {
-  const { COMMANDS, COMMAND_SYNONYMS, FLAG_SYNONYMS, GLOBAL_FLAGS } = await checkout.import("src/cli/mc/commands.ts");
+  const { COMMANDS, COMMAND_SYNONYMS, FLAG_SYNONYMS, GLOBAL_FLAGS } = await checkout.import(
+    "src/cli/commands/mc/commands.ts",
+  );
   yield* mcFlags("cask mc", GLOBAL_FLAGS);
   for (const [name, command] of COMMANDS) {
     const flags = command.flags ?? command[2];

@@ -40,7 +40,7 @@ async function* settings(checkout: Checkout): AsyncIterable<string> {
   const { VARIABLES } = await checkout.import("src/config/setting-files.ts");
   yield* VARIABLES;
   // The CLI has no table of its variables.
-  for (const source of checkout.readAll("src/cli", /\.ts$/)) {
+  for (const source of checkout.readAll("src/cli/commands", /\.ts$/)) {
     for (const name of captures(source, /"((?:CASK|MC|AWS)_[A-Z0-9_]+)"/g)) {
       if (!VARIABLES.includes(name)) yield `${name.replace(/_$/, "_*")} (CLI)`;
     }
@@ -60,7 +60,7 @@ async function* minioVariables(checkout: Checkout): AsyncIterable<string> {
 }
 
 async function* httpRoutes(checkout: Checkout): AsyncIterable<string> {
-  const { ROUTES } = await checkout.import("src/protocol/routes.ts");
+  const { ROUTES } = await checkout.import("src/api/schemas/routes.ts");
   for (const route of ROUTES) {
     for (const path of route.at) {
       // Clients never see the name of a placeholder, so it may change.
@@ -71,7 +71,7 @@ async function* httpRoutes(checkout: Checkout): AsyncIterable<string> {
 }
 
 async function* s3Operations(checkout: Checkout): AsyncIterable<string> {
-  const { OPERATIONS } = await checkout.import("src/s3/operations.ts");
+  const { OPERATIONS } = await checkout.import("src/api/s3/operations.ts");
   for (const { name, request, parameters = [] } of OPERATIONS) {
     yield `${name}: ${request}`;
     for (const parameter of parameters) yield `${name}: parameter ${parameter}`;
@@ -79,10 +79,10 @@ async function* s3Operations(checkout: Checkout): AsyncIterable<string> {
 }
 
 async function* otherS3Routes(checkout: Checkout): AsyncIterable<string> {
-  const { COMMANDS } = await checkout.import("src/s3/admin/commands.ts");
+  const { COMMANDS } = await checkout.import("src/api/s3/admin/commands.ts");
   for (const request of Object.keys(COMMANDS)) yield request.replace(" ", " /minio/admin/v3/");
-  for (const path of captures(checkout.read("src/s3/probes.ts"), /"(\/[a-z/]+)"/g)) yield `GET ${path}`;
-  for (const action of captures(checkout.read("src/s3/admin/sts.ts"), /"(AssumeRole\w*)"/g)) yield `STS ${action}`;
+  for (const path of captures(checkout.read("src/api/s3/probes.ts"), /"(\/[a-z/]+)"/g)) yield `GET ${path}`;
+  for (const action of captures(checkout.read("src/api/s3/admin/sts.ts"), /"(AssumeRole\w*)"/g)) yield `STS ${action}`;
 }
 
 /** Reads the source, because a node omits the metrics of features that it does not use. */

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { statementsIn } from "../../../src/iam/policy/statement-json.ts";
+import { statementsIn } from "../../../src/model/iam/policy/statement-json.ts";
 import { ROOT } from "./servers.ts";
 import type { Outcome } from "./side.ts";
 import type { Step } from "./steps.ts";

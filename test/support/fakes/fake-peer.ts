@@ -13,8 +13,8 @@ import type {
   ReplicaStatus,
   Vouch,
   VouchRequest,
-} from "../../../src/peer/peer.ts";
-import { KeyTable } from "../../../src/storage/key-table.ts";
+} from "../../../src/dht/peer/peer.ts";
+import { KeyTable } from "../../../src/dht/storage/key-table.ts";
 import { pooledBytes } from "../storage/pooled-bytes.ts";
 
 export type Behaviour = "good" | "absent" | "failing" | "hanging" | "corrupt";

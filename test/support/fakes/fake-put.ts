@@ -1,5 +1,5 @@
-import type { Upload } from "../../../src/blobs/put.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
+import type { Upload } from "../../../src/dht/blobs/put.ts";
 
 /** Stands for `Put` in tests of names. It reads no body, and stores no bytes. */
 export const PUT_NOWHERE = {

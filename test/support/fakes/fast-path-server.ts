@@ -1,14 +1,14 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { HttpServer, type ServerOptions } from "../../../src/api/http/server/server.ts";
+import type { FastPathSource } from "../../../src/api/http/transfer/fast-path.ts";
+import type { Content } from "../../../src/api/http/transfer/serve-content.ts";
+import { serveBlob } from "../../../src/api/http/transfer/serve-content.ts";
 import { type Clock, SystemClock } from "../../../src/core/async/clock.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import { silentLogger } from "../../../src/core/log.ts";
-import { HttpServer, type ServerOptions } from "../../../src/http/server/server.ts";
-import type { FastPathSource } from "../../../src/http/transfer/fast-path.ts";
-import type { Content } from "../../../src/http/transfer/serve-content.ts";
-import { serveBlob } from "../../../src/http/transfer/serve-content.ts";
 import { RawClient } from "../processes/raw-client.ts";
 
 export interface FastPathServerOptions {

@@ -1,4 +1,4 @@
-import type { LocalPeerOptions } from "../../../src/replica/local-peer.ts";
+import type { LocalPeerOptions } from "../../../src/dht/replica/local-peer.ts";
 
 /** A write state without any failure. */
 export const HEALTHY_WRITES: LocalPeerOptions["writes"] = {

@@ -1,6 +1,6 @@
-import type { NodeHealth, NodeReport } from "../../../src/peer/overview-protocol.ts";
-import type { NodeState } from "../../../src/serving/status/impact.ts";
-import type { Survey } from "../../../src/serving/status/survey.ts";
+import type { NodeState } from "../../../src/api/status/impact.ts";
+import type { Survey } from "../../../src/api/status/survey.ts";
+import type { NodeHealth, NodeReport } from "../../../src/dht/peer/overview-protocol.ts";
 
 interface Quorums {
   readonly writeQuorum?: number;

@@ -1,6 +1,6 @@
-import type { MetadataHooks, MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import { Wiring } from "../../../src/node/wiring.ts";
-import type { Refusals } from "../../../src/repair/refusals.ts";
+import type { Refusals } from "../../../src/dht/repair/refusals.ts";
+import type { MetadataHooks, MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
+import { Wiring } from "../../../src/server/node/wiring.ts";
 import { stub } from "./stub.ts";
 
 /** Returns hooks that do nothing, for a part that is tested without the rest of a node. */

@@ -1,7 +1,7 @@
-import { type ClusterView, clusterView, type ViewNode } from "../../../src/cluster/cluster-view.ts";
 import type { Shortage } from "../../../src/core/space-policy.ts";
-import type { Peer } from "../../../src/peer/peer.ts";
-import type { Segment } from "../../../src/placement/placement.ts";
+import { type ClusterView, clusterView, type ViewNode } from "../../../src/dht/cluster/cluster-view.ts";
+import type { Peer } from "../../../src/dht/peer/peer.ts";
+import type { Segment } from "../../../src/dht/placement/placement.ts";
 
 export interface ViewOptions {
   readonly peers: readonly Peer[];

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { recordOf } from "../../../src/notifications/record.ts";
+import type { recordOf } from "../../../src/model/notifications/record.ts";
 
 export interface Received {
   readonly headers: IncomingHttpHeaders;

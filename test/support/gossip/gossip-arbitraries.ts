@@ -1,5 +1,5 @@
 import * as fc from "fast-check";
-import type { PacketMessage, PushNodeState, StreamMessage } from "../../../src/gossip/wire/messages.ts";
+import type { PacketMessage, PushNodeState, StreamMessage } from "../../../src/dht/gossip/wire/messages.ts";
 
 const u16 = fc.integer({ min: 0, max: 0xffff });
 const u32 = fc.oneof(fc.integer({ min: 0, max: 300 }), fc.integer({ min: 0, max: 0xffff_ffff }));

@@ -1,10 +1,10 @@
 import type { Random } from "../../../src/core/random.ts";
-import { Refused } from "../../../src/gossip/codec/refused.ts";
-import { deriveGossipKey, Keyring } from "../../../src/gossip/wire/encryption.ts";
-import { decodeMessage, encodeMessage, encodeStreamMessage } from "../../../src/gossip/wire/message-codec.ts";
-import type { PacketMessage, StreamMessage } from "../../../src/gossip/wire/messages.ts";
-import { encodePacket } from "../../../src/gossip/wire/packet-codec.ts";
-import { encodeStream, StreamReader } from "../../../src/gossip/wire/stream-codec.ts";
+import { Refused } from "../../../src/dht/gossip/codec/refused.ts";
+import { deriveGossipKey, Keyring } from "../../../src/dht/gossip/wire/encryption.ts";
+import { decodeMessage, encodeMessage, encodeStreamMessage } from "../../../src/dht/gossip/wire/message-codec.ts";
+import type { PacketMessage, StreamMessage } from "../../../src/dht/gossip/wire/messages.ts";
+import { encodePacket } from "../../../src/dht/gossip/wire/packet-codec.ts";
+import { encodeStream, StreamReader } from "../../../src/dht/gossip/wire/stream-codec.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { hex, malformedBytes, openMessages, streamMessageOf, VECTORS } from "./gossip-vectors.ts";
 import { compressedParts } from "./lzw-encoder.ts";

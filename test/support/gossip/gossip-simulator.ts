@@ -1,9 +1,9 @@
 import { GOSSIP_LAG_MIN_MS } from "../../../src/core/limits.ts";
-import { Swim } from "../../../src/gossip/swim/swim.ts";
-import { PROFILES, type Profile, type ProfileName } from "../../../src/gossip/swim/timing.ts";
-import type { Effect, MemberEvent, StreamPingOutcome } from "../../../src/gossip/swim/types.ts";
-import { decodeMessage } from "../../../src/gossip/wire/message-codec.ts";
-import { type Endpoint, type PacketMessage, type PushPull, VSN } from "../../../src/gossip/wire/messages.ts";
+import { Swim } from "../../../src/dht/gossip/swim/swim.ts";
+import { PROFILES, type Profile, type ProfileName } from "../../../src/dht/gossip/swim/timing.ts";
+import type { Effect, MemberEvent, StreamPingOutcome } from "../../../src/dht/gossip/swim/types.ts";
+import { decodeMessage } from "../../../src/dht/gossip/wire/message-codec.ts";
+import { type Endpoint, type PacketMessage, type PushPull, VSN } from "../../../src/dht/gossip/wire/messages.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { TimedQueue } from "./timed-queue.ts";
 

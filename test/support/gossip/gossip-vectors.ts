@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Random } from "../../../src/core/random.ts";
-import { Keyring } from "../../../src/gossip/wire/encryption.ts";
-import type { NodeState, PacketMessage, PushNodeState, StreamMessage } from "../../../src/gossip/wire/messages.ts";
-import { COMPOUND_PARTS_MAX_COUNT, decodePacket, makeCompound } from "../../../src/gossip/wire/packet-codec.ts";
+import { Keyring } from "../../../src/dht/gossip/wire/encryption.ts";
+import type { NodeState, PacketMessage, PushNodeState, StreamMessage } from "../../../src/dht/gossip/wire/messages.ts";
+import { COMPOUND_PARTS_MAX_COUNT, decodePacket, makeCompound } from "../../../src/dht/gossip/wire/packet-codec.ts";
 
 /** Go's field names and values: bytes as hex, nil as null. Fields that are not sent are missing. */
 export type Fields = Readonly<Record<string, string | number | boolean | null>>;

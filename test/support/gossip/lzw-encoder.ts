@@ -1,7 +1,13 @@
-import { LZW_CLEAR, LZW_CODES, LZW_END, LZW_MAX_BITS, LZW_MIN_BITS } from "../../../src/gossip/codec/lzw-decoder.ts";
-import { MsgpackWriter } from "../../../src/gossip/codec/msgpack-writer.ts";
-import { MESSAGE_TYPE } from "../../../src/gossip/wire/messages.ts";
-import { makeCompound } from "../../../src/gossip/wire/packet-codec.ts";
+import {
+  LZW_CLEAR,
+  LZW_CODES,
+  LZW_END,
+  LZW_MAX_BITS,
+  LZW_MIN_BITS,
+} from "../../../src/dht/gossip/codec/lzw-decoder.ts";
+import { MsgpackWriter } from "../../../src/dht/gossip/codec/msgpack-writer.ts";
+import { MESSAGE_TYPE } from "../../../src/dht/gossip/wire/messages.ts";
+import { makeCompound } from "../../../src/dht/gossip/wire/packet-codec.ts";
 
 /** Produces the same bytes as Go's writer, which clears its table one code before the end. */
 export function deflateLzw(plain: Uint8Array): Buffer {

@@ -1,7 +1,7 @@
 import { CaskError } from "../../../src/core/errors.ts";
-import type { GossipStream, GossipTransport, TransportHandlers } from "../../../src/gossip/net-transport.ts";
-import { formatEndpoint } from "../../../src/gossip/wire/endpoint.ts";
-import type { Endpoint } from "../../../src/gossip/wire/messages.ts";
+import type { GossipStream, GossipTransport, TransportHandlers } from "../../../src/dht/gossip/net-transport.ts";
+import { formatEndpoint } from "../../../src/dht/gossip/wire/endpoint.ts";
+import type { Endpoint } from "../../../src/dht/gossip/wire/messages.ts";
 
 /** Gossip ports in one process. `connected` determines which packets and connections arrive. */
 export class MemoryNetwork {

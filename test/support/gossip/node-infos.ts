@@ -1,4 +1,4 @@
-import type { NodeInfo } from "../../../src/peer/protocol.ts";
+import type { NodeInfo } from "../../../src/dht/peer/protocol.ts";
 
 /** Returns the node info of a node with this UUID. */
 export function nodeInfoOf(uuid: string, said: Partial<NodeInfo> = {}): NodeInfo {

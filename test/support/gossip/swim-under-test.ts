@@ -1,14 +1,14 @@
-import { Swim, type SwimOptions } from "../../../src/gossip/swim/swim.ts";
-import { PROFILES } from "../../../src/gossip/swim/timing.ts";
-import type { Effect } from "../../../src/gossip/swim/types.ts";
-import { decodeMessage } from "../../../src/gossip/wire/message-codec.ts";
+import { Swim, type SwimOptions } from "../../../src/dht/gossip/swim/swim.ts";
+import { PROFILES } from "../../../src/dht/gossip/swim/timing.ts";
+import type { Effect } from "../../../src/dht/gossip/swim/types.ts";
+import { decodeMessage } from "../../../src/dht/gossip/wire/message-codec.ts";
 import {
   type Alive,
   type Endpoint,
   type PacketMessage,
   type PushNodeState,
   VSN,
-} from "../../../src/gossip/wire/messages.ts";
+} from "../../../src/dht/gossip/wire/messages.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 
 export const at = (last: number, port = 7946): Endpoint => ({ addr: Uint8Array.of(10, 0, 0, last), port });

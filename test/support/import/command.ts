@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
-import type { Totals } from "../../../src/import/run.ts";
+import type { Totals } from "../../../src/cli/import/run.ts";
 import { INHERITED } from "../processes/processes.ts";
 import type { Credentials } from "../s3/signed-request.ts";
 import { CASK, ROOT } from "../takeover/server.ts";

@@ -2,7 +2,7 @@ import { hash } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders } from "node:http";
 import type { AddressInfo } from "node:net";
-import { escaped } from "../../../src/s3/xml.ts";
+import { escaped } from "../../../src/api/s3/xml.ts";
 import { ROOT } from "../takeover/server.ts";
 
 export interface HostedObject {

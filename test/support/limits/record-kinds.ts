@@ -1,7 +1,7 @@
 /** The kinds of things of which users can make many, and how to make one more. cask has no groups. */
 import { createCipheriv, createHash, pbkdf2Sync } from "node:crypto";
 import { globSync, readFileSync } from "node:fs";
-import { ALL_SETTINGS } from "../../../src/buckets/settings-table.ts";
+import { ALL_SETTINGS } from "../../../src/model/buckets/settings-table.ts";
 import { librarySigner } from "../s3/library-signer.ts";
 import { type MeasuredServer, ROOT } from "./record-server.ts";
 

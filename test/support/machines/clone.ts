@@ -1,5 +1,5 @@
 import { cpSync } from "node:fs";
-import type { NodeStatus } from "../../../src/protocol/status.ts";
+import type { NodeStatus } from "../../../src/api/schemas/status.ts";
 import type { Fleet } from "./fleet.ts";
 import { type Judge, lastingProblem } from "./judge.ts";
 import type { Command, Machine } from "./machine.ts";

@@ -1,8 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { NodeStatus } from "../../../src/api/schemas/status.ts";
 import { messageOf } from "../../../src/core/errors.ts";
-import type { NodeStatus } from "../../../src/protocol/status.ts";
 import type { Fleet } from "./fleet.ts";
 import { BUCKET, Ledger, type Violation } from "./ledger.ts";
 import type { Answer, Machine } from "./machine.ts";

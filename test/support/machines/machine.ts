@@ -4,7 +4,7 @@ import { appendFileSync, mkdirSync, readFileSync, renameSync, rmSync } from "nod
 import { type IncomingMessage, request } from "node:http";
 import { join, resolve } from "node:path";
 import { text } from "node:stream/consumers";
-import type { StatusOfAll } from "../../../src/protocol/status.ts";
+import type { StatusOfAll } from "../../../src/api/schemas/status.ts";
 import { type Credentials, signedHeaders, type ToSend } from "../s3/signed-request.ts";
 
 export const ROOT: Credentials = { name: "admin", secret: "secret-of-the-admin" };

@@ -3,7 +3,7 @@ import { serverSettings } from "../../../src/config/minio/translation.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { createLogger, LogRing } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import { type LaunchServices, openMachine } from "../../../src/launch/open-machine.ts";
+import { type LaunchServices, openMachine } from "../../../src/server/launch/open-machine.ts";
 
 export const ROOT_VARIABLES = { MINIO_ROOT_USER: "admin", MINIO_ROOT_PASSWORD: "a-long-password" };
 

@@ -1,4 +1,4 @@
-import type { NodeStatus } from "../../../src/protocol/status.ts";
+import type { NodeStatus } from "../../../src/api/schemas/status.ts";
 import type { Judge } from "./judge.ts";
 import type { Machine } from "./machine.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Status } from "../../../src/serving/status/status.ts";
+import type { Status } from "../../../src/api/status/status.ts";
 import { alone, withVariables } from "./commands.ts";
 import { killEachInTurn } from "./kill-each.ts";
 import type { Machine } from "./machine.ts";

@@ -1,5 +1,5 @@
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
-import type { ChangesPart } from "../../../src/peer/replication-protocol.ts";
+import type { ChangesPart } from "../../../src/dht/peer/replication-protocol.ts";
+import type { MetadataTable } from "../../../src/model/metadata/store/table.ts";
 
 /** Stages the parts of an answer, and applies it in steps of `limit` rows if it has an end. */
 export function storeAsBacklog(table: MetadataTable, parts: readonly ChangesPart[], limit = 100): void {

@@ -1,5 +1,5 @@
-import type { BackupItem } from "../../../src/metadata/store/backup-listing.ts";
-import type { SavedVersion } from "../../../src/metadata/store/lists.ts";
+import type { BackupItem } from "../../../src/model/metadata/store/backup-listing.ts";
+import type { SavedVersion } from "../../../src/model/metadata/store/lists.ts";
 
 /** Returns the versions in the result of `listForBackup`. */
 export function versionsIn(items: Iterable<BackupItem>): SavedVersion[] {

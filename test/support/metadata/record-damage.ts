@@ -1,23 +1,23 @@
 /** A database with each kind of record, the requests that they refuse, and the bits on disk that hold them. */
 
-import { Access } from "../../../src/access/access.ts";
-import { Buckets } from "../../../src/buckets/buckets.ts";
+import { Access } from "../../../src/api/access/access.ts";
 import { readAccessKeys } from "../../../src/core/access-key.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { silentLogger } from "../../../src/core/log.ts";
-import { KeySelector } from "../../../src/encryption/key-selector.ts";
-import type { Action } from "../../../src/iam/policy/actions.ts";
-import { settingsOfPolicy } from "../../../src/iam/policy/bucket-policy.ts";
-import { Seals } from "../../../src/iam/seal.ts";
-import { StoredKeys } from "../../../src/iam/stored-keys.ts";
-import { StoredPolicies } from "../../../src/iam/stored-policies.ts";
-import { collection } from "../../../src/metadata/collection.ts";
-import { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
-import { DELETED_BLOBS } from "../../../src/metadata/store/gc.ts";
-import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import { openTable } from "../../../src/metadata/store/table.ts";
-import { Backups } from "../../../src/objects/gc/backups.ts";
-import { DeletedBlobs } from "../../../src/objects/standalone/deleted-blobs.ts";
+import { Buckets } from "../../../src/model/buckets/buckets.ts";
+import { KeySelector } from "../../../src/model/encryption/key-selector.ts";
+import type { Action } from "../../../src/model/iam/policy/actions.ts";
+import { settingsOfPolicy } from "../../../src/model/iam/policy/bucket-policy.ts";
+import { Seals } from "../../../src/model/iam/seal.ts";
+import { StoredKeys } from "../../../src/model/iam/stored-keys.ts";
+import { StoredPolicies } from "../../../src/model/iam/stored-policies.ts";
+import { collection } from "../../../src/model/metadata/collection.ts";
+import { MetadataAntiEntropy } from "../../../src/model/metadata/replication/anti-entropy.ts";
+import { DELETED_BLOBS } from "../../../src/model/metadata/store/gc.ts";
+import { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
+import { openTable } from "../../../src/model/metadata/store/table.ts";
+import { Backups } from "../../../src/model/objects/gc/backups.ts";
+import { DeletedBlobs } from "../../../src/model/objects/standalone/deleted-blobs.ts";
 import { allow, deny, forEverybody, policy } from "../access/policies.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";

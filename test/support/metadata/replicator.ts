@@ -1,5 +1,5 @@
 import { CaskError } from "../../../src/core/errors.ts";
-import type { Preparation, Write } from "../../../src/metadata/replication/replicator.ts";
+import type { Preparation, Write } from "../../../src/model/metadata/replication/replicator.ts";
 import type { Steps } from "../../conformance/steps.ts";
 
 /**

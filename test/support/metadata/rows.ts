@@ -1,7 +1,7 @@
-import { isIntact } from "../../../src/metadata/store/checksum.ts";
-import type { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import type { VersionRow } from "../../../src/metadata/store/stored-row.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import { isIntact } from "../../../src/model/metadata/store/checksum.ts";
+import type { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
+import type { VersionRow } from "../../../src/model/metadata/store/stored-row.ts";
+import type { MetadataTable } from "../../../src/model/metadata/store/table.ts";
 import type { Steps } from "../../conformance/steps.ts";
 
 /** Publishes an object that has no data. */

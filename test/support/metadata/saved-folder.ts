@@ -1,6 +1,6 @@
 /** Shared by `test/fixtures/write-data-folder.ts` and the test that opens its result. */
 import { hash } from "node:crypto";
-import type { StartedNode } from "../../../src/node/start-node.ts";
+import type { StartedNode } from "../../../src/server/node/start-node.ts";
 import { sendRaw, sendSigned } from "../s3/signed-request.ts";
 import type { PackedFolder } from "../storage/packed-folder.ts";
 

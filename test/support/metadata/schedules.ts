@@ -1,5 +1,10 @@
-import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
-import { type ChangesEnd, covers, type Vector, type VersionRecord } from "../../../src/peer/replication-protocol.ts";
+import {
+  type ChangesEnd,
+  covers,
+  type Vector,
+  type VersionRecord,
+} from "../../../src/dht/peer/replication-protocol.ts";
+import { type MetadataTable, openTable } from "../../../src/model/metadata/store/table.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { storeAsBacklog } from "./answers.ts";
 

@@ -1,5 +1,5 @@
-import { idAt } from "../../../src/metadata/store/order.ts";
-import { openTable } from "../../../src/metadata/store/table.ts";
+import { idAt } from "../../../src/model/metadata/store/order.ts";
+import { openTable } from "../../../src/model/metadata/store/table.ts";
 
 /** A metadata table in memory, in which each write takes a millisecond. Objects have no data. */
 export class WrittenTable {

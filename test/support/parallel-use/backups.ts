@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { readContent } from "../../../src/backup/contents.ts";
-import { FolderTarget } from "../../../src/backup/folder-target.ts";
-import type { Saved, SavedObject } from "../../../src/backup/lines.ts";
-import { listSnapshots, readSnapshot } from "../../../src/backup/snapshot.ts";
-import { Cipher, plainSize } from "../../../src/replica/cipher.ts";
+import { readContent } from "../../../src/cli/backup/contents.ts";
+import { FolderTarget } from "../../../src/cli/backup/folder-target.ts";
+import type { Saved, SavedObject } from "../../../src/cli/backup/lines.ts";
+import { listSnapshots, readSnapshot } from "../../../src/cli/backup/snapshot.ts";
+import { Cipher, plainSize } from "../../../src/dht/replica/cipher.ts";
 import type { Client } from "./client.ts";
 import { expectBody } from "./content.ts";
 import { CUSTOMER_KEY, MASTER_KEY, type SharedObject, VERSIONED } from "./shared-object.ts";

@@ -3,12 +3,12 @@ import * as limits from "../../../src/core/limits.ts";
 import { memorySizes } from "../../../src/core/memory/budget.ts";
 import { stageReserveOf } from "../../../src/core/space-policy.ts";
 import { READ_BATCH_BLOB_MAX_BYTES } from "../../../src/core/threads/read-thread.ts";
-import { DEFERRED_MAX_BYTES } from "../../../src/metadata/store/deferred-rows.ts";
-import { FRAME_PAYLOAD_MAX_BYTES } from "../../../src/peer/frames.ts";
-import { encryptedSize, SEGMENT_BYTES } from "../../../src/replica/cipher.ts";
-import { BLOCK_BYTES, FINGERPRINTED_BLOB_MIN_BYTES } from "../../../src/replica/fingerprints.ts";
-import { POOLED_STAGE_MIN_BYTES } from "../../../src/storage/fs/stage-memory.ts";
-import { SYNC_EVERY_BYTES } from "../../../src/storage/fs/staged-file.ts";
+import { FRAME_PAYLOAD_MAX_BYTES } from "../../../src/dht/peer/frames.ts";
+import { encryptedSize, SEGMENT_BYTES } from "../../../src/dht/replica/cipher.ts";
+import { BLOCK_BYTES, FINGERPRINTED_BLOB_MIN_BYTES } from "../../../src/dht/replica/fingerprints.ts";
+import { POOLED_STAGE_MIN_BYTES } from "../../../src/dht/storage/fs/stage-memory.ts";
+import { SYNC_EVERY_BYTES } from "../../../src/dht/storage/fs/staged-file.ts";
+import { DEFERRED_MAX_BYTES } from "../../../src/model/metadata/store/deferred-rows.ts";
 import type { Choices } from "./choices.ts";
 import type { Span } from "./content.ts";
 

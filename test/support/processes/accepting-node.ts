@@ -2,7 +2,7 @@
  * A process that takes the supervisor's orders as a node does. It answers each connection with its first argument, and with
  * the turn of its event loop in which it accepted the connection. It echoes the message `sync`.
  */
-import { type ListenerOrder, SharedListeners } from "../../../src/node/shared-listeners.ts";
+import { type ListenerOrder, SharedListeners } from "../../../src/server/node/shared-listeners.ts";
 
 let turn = 0;
 

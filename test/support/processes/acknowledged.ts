@@ -1,5 +1,5 @@
 import { type Key, keyOfBytes, parseKey } from "../../../src/core/key.ts";
-import type { Backend } from "../../../src/storage/backend.ts";
+import type { Backend } from "../../../src/dht/storage/backend.ts";
 import { fetchBlob, listKeys } from "../storage/store-blob.ts";
 
 /** Codes with which a data folder may be rejected when its disk fails. */

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
-import type { StartedNode } from "../../../src/node/start-node.ts";
+import type { StartedNode } from "../../../src/server/node/start-node.ts";
 import { BOSS } from "../access/policies.ts";
 import { type Credentials, sendRaw, sendSigned } from "../s3/signed-request.ts";
 import { launchBrowser, logIn, openPage } from "./browser.ts";

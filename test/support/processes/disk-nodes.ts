@@ -1,8 +1,8 @@
 import { existsSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { Status } from "../../../src/api/status/status.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
-import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import type { Status } from "../../../src/serving/status/status.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { freePorts } from "./free-ports.ts";
 import { SECRET } from "./local-nodes.ts";
 import { printedBy } from "./printed.ts";

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
-import type { Status } from "../../../src/serving/status/status.ts";
+import type { Status } from "../../../src/api/status/status.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { freePorts } from "./free-ports.ts";
 import { until } from "./processes.ts";
 

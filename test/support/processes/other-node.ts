@@ -3,9 +3,9 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { type Clock, SystemClock } from "../../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
-import { HttpPeer } from "../../../src/peer/http-peer.ts";
-import type { BlobBody, BlobSource, ByteRange } from "../../../src/peer/peer.ts";
-import { answeringChallenges } from "../../../src/peer/proof.ts";
+import { HttpPeer } from "../../../src/dht/peer/http-peer.ts";
+import type { BlobBody, BlobSource, ByteRange } from "../../../src/dht/peer/peer.ts";
+import { answeringChallenges } from "../../../src/dht/peer/proof.ts";
 
 export const BYTES = Buffer.from("what the other node has");
 export const KEY = keyOfBytes(BYTES);

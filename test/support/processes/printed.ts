@@ -1,5 +1,5 @@
-import { program } from "../../../src/cli/program.ts";
-import { Terminal } from "../../../src/cli/terminal.ts";
+import { program } from "../../../src/cli/commands/program.ts";
+import { Terminal } from "../../../src/cli/commands/terminal.ts";
 
 /** Runs the command in this process. Returns what it prints, and its exit code unless that is 0. */
 export async function printedBy(url: string, line: string, env = {}): Promise<string[]> {

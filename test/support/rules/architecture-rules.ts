@@ -6,30 +6,13 @@ import type { SourceFile } from "./source-files.ts";
  * own, also not from others of the same layer.
  */
 const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
-  src: [
-    ["main.ts", "cli"],
-    ["launch", "import"],
-    ["takeover"],
-    ["node", "backup"],
-    ["api"],
-    ["s3", "console"],
-    ["serving"],
-    ["access"],
-    ["http"],
-    ["protocol"],
-    ["objects", "config"],
-    ["buckets"],
-    ["notifications"],
-    ["iam", "encryption"],
-    ["metadata"],
-    ["blobs", "repair"],
-    ["replica"],
-    ["cluster"],
-    ["client"],
-    ["gossip", "sql-index", "peer", "placement", "storage"],
-    ["core"],
-  ],
-  "src/metadata": [
+  src: [["main.ts", "cli"], ["server"], ["api"], ["config"], ["model"], ["client"], ["dht"], ["core"]],
+  "src/cli": [["cask.ts"], ["commands"], ["import"], ["backup"]],
+  "src/server": [["launch"], ["takeover"], ["node"]],
+  "src/api": [["main"], ["s3", "console"], ["status"], ["serving"], ["access"], ["http"], ["schemas"]],
+  "src/model": [["objects"], ["buckets"], ["notifications"], ["iam", "encryption"], ["metadata"], ["sql-index"]],
+  "src/dht": [["blobs", "repair"], ["replica"], ["cluster"], ["gossip", "peer", "placement", "storage"]],
+  "src/model/metadata": [
     ["update-record.ts", "record-question.ts"],
     ["replication", "object-key.ts"],
     ["store", "quorums.ts"],
@@ -37,21 +20,8 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["object-version.ts"],
     ["foreign-ids.ts"],
   ],
-  "src/http": [["server"], ["transfer"], ["html.ts"]],
+  "src/api/http": [["server"], ["transfer"], ["html.ts"]],
 };
-
-/** The folders of `src/` that store, find and repair blobs. They import nothing else, so they can be read and tested alone. */
-export const BLOB_CLUSTER_FOLDERS = [
-  "core",
-  "storage",
-  "placement",
-  "peer",
-  "gossip",
-  "cluster",
-  "replica",
-  "blobs",
-  "repair",
-];
 
 interface Import {
   readonly from: string;
@@ -82,21 +52,15 @@ function layerOf(file: string, parent: string): number {
 }
 
 function violation({ from, to }: Import): string[] {
-  if (/^src\/(cli|backup)\//.test(from) && /^src\/(api|s3|console|serving|access|http)\//.test(to)) {
-    return [`${from} imports ${to}, which is only for the server. Move what both need to protocol/`];
+  if (/^src\/cli\/(?!import\/)/.test(from) && /^src\/api\/(?!schemas\/)/.test(to)) {
+    return [`${from} imports ${to}, which is only for the server. Move what both need to api/schemas/`];
   }
   const parent = Object.keys(LAYERS).findLast((each) => from.startsWith(`${each}/`) && to.startsWith(`${each}/`));
   if (parent === undefined || entryOf(from, parent) === entryOf(to, parent)) return [];
   const own = layerOf(from, parent);
   const other = layerOf(to, parent);
   if (own >= other) return [`${from} imports ${to}, which is in ${own === other ? "the same" : "a higher"} layer`];
-  if (isInBlobCluster(from) && !isInBlobCluster(to))
-    return [`${from} imports ${to}, which is outside the blob cluster`];
   return [];
-}
-
-function isInBlobCluster(file: string): boolean {
-  return BLOB_CLUSTER_FOLDERS.includes(entryOf(file, "src"));
 }
 
 function hasLayer(file: string): boolean {

@@ -24,11 +24,15 @@ const BANS: readonly Ban[] = [
     reason: "take a Random",
     allowed: ["src/core/random.ts"],
   },
-  { pattern: /\bconsole\./, reason: "take a Logger", allowed: ["src/core/check-node.ts", "src/node/run-node.ts"] },
+  {
+    pattern: /\bconsole\./,
+    reason: "take a Logger",
+    allowed: ["src/core/check-node.ts", "src/server/node/run-node.ts"],
+  },
   {
     pattern: /\bprocess\.exit\(/,
     reason: "return, or throw",
-    allowed: ["src/core/check-node.ts", "src/node/run-node.ts", "src/cli/output.ts"],
+    allowed: ["src/core/check-node.ts", "src/server/node/run-node.ts", "src/cli/commands/output.ts"],
   },
   {
     pattern: /(?<!createRequire\()\bimport\.meta\b/,
@@ -37,8 +41,8 @@ const BANS: readonly Ban[] = [
   },
   {
     pattern: /^ {2}\w+(\?: \(.*=>.*|: \(.*=>.* = .*);$/,
-    reason: "require the callback in the constructor, and see src/node/wiring.ts",
-    allowed: ["src/metadata/store/sqlite-file.ts"],
+    reason: "require the callback in the constructor, and see src/server/node/wiring.ts",
+    allowed: ["src/model/metadata/store/sqlite-file.ts"],
   },
   {
     pattern: /\bnew RateLimit\(.*\bCASK_/,

@@ -1,4 +1,4 @@
-import { type StartedNode, startNode } from "../../../src/node/start-node.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { type Answered, sendRaw, sendSigned } from "./signed-request.ts";
 
 /** `line`: the method and the path, such as "GET /docs/a". */

@@ -1,6 +1,6 @@
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import type { S3Timing } from "../../../src/storage/s3/client.ts";
-import type { S3Backend } from "../../../src/storage/s3/s3.ts";
+import type { S3Timing } from "../../../src/dht/storage/s3/client.ts";
+import type { S3Backend } from "../../../src/dht/storage/s3/s3.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { bytesOf, fetchBlob, listKeys, storeBlob } from "../storage/store-blob.ts";
 import type { ProxyFault, S3Proxy } from "./s3-proxy.ts";

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CreateBucketCommand, ListObjectsV2Command, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
-import type { S3Location } from "../../../src/storage/s3/client.ts";
+import type { S3Location } from "../../../src/dht/storage/s3/client.ts";
 import { freePorts } from "../processes/free-ports.ts";
 import { until } from "../processes/processes.ts";
 import { filePlace, type ReplicaPlace } from "../storage/replica-places.ts";

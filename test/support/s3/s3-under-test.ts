@@ -1,8 +1,8 @@
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import type { CaskError } from "../../../src/core/errors.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import type { S3Timing } from "../../../src/storage/s3/client.ts";
-import { S3Backend, type S3BackendOptions } from "../../../src/storage/s3/s3.ts";
+import type { S3Timing } from "../../../src/dht/storage/s3/client.ts";
+import { S3Backend, type S3BackendOptions } from "../../../src/dht/storage/s3/s3.ts";
 import { placeOn } from "./s3-server.ts";
 
 /** Short enough for tests, and long enough for a busy machine. */

@@ -1,6 +1,6 @@
 import type { Key } from "../../../src/core/key.ts";
 import type { Random } from "../../../src/core/random.ts";
-import { PARTITIONS_COUNT } from "../../../src/placement/table.ts";
+import { PARTITIONS_COUNT } from "../../../src/dht/placement/table.ts";
 import { ROOT } from "./node-run.ts";
 import { isGood, type KnownBlob } from "./oracle.ts";
 import type { Host, SimCluster } from "./sim-cluster.ts";

@@ -1,6 +1,6 @@
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import type { Backend, Stat } from "../../../src/storage/backend.ts";
-import type { FileSystem } from "../../../src/storage/fs/file-system.ts";
+import type { Backend, Stat } from "../../../src/dht/storage/backend.ts";
+import type { FileSystem } from "../../../src/dht/storage/fs/file-system.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { bytesOf, fetchBlob, listKeys, storeBlob } from "../storage/store-blob.ts";
 import { SimDisk } from "./sim-disk.ts";

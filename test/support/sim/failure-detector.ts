@@ -1,6 +1,6 @@
-import { INTRODUCTION_RETRY_MS } from "../../../src/cluster/gossip-members.ts";
 import type { Random } from "../../../src/core/random.ts";
-import type { NodeInfo } from "../../../src/peer/protocol.ts";
+import { INTRODUCTION_RETRY_MS } from "../../../src/dht/cluster/gossip-members.ts";
+import type { NodeInfo } from "../../../src/dht/peer/protocol.ts";
 import type { NodeRun } from "./node-run.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 

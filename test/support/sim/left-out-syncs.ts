@@ -1,5 +1,5 @@
 import type { FileHandle } from "node:fs/promises";
-import type { FileSystem } from "../../../src/storage/fs/file-system.ts";
+import type { FileSystem } from "../../../src/dht/storage/fs/file-system.ts";
 
 /** Returns the same files with a defect: some syncs succeed without being executed. */
 export function withoutSyncs(isLeftOut: (what: "file" | "folder") => boolean): (files: FileSystem) => FileSystem {

@@ -1,6 +1,6 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import { KIB } from "../../../src/core/limits.ts";
-import type { MetadataTable } from "../../../src/metadata/store/table.ts";
+import type { MetadataTable } from "../../../src/model/metadata/store/table.ts";
 import type { SimDisk } from "./sim-disk.ts";
 
 const PAGE_BYTES = 4 * KIB;

@@ -1,7 +1,4 @@
-import type { Cluster } from "../../../src/cluster/cluster.ts";
-import type { Heartbeat } from "../../../src/cluster/heartbeat.ts";
-import type { Identity } from "../../../src/cluster/identity.ts";
-import type { Placements } from "../../../src/cluster/placements.ts";
+import type { StatusContext } from "../../../src/api/serving/context.ts";
 import { loadConfig } from "../../../src/config/config.ts";
 import { BackgroundRates } from "../../../src/core/async/background-rates.ts";
 import { RateLimit } from "../../../src/core/async/rate-limit.ts";
@@ -10,31 +7,34 @@ import { CaskError, hasCode } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import { LogRing, silentLogger } from "../../../src/core/log.ts";
 import type { Random } from "../../../src/core/random.ts";
-import type { ObjectVersion, StaleReads } from "../../../src/metadata/object-version.ts";
-import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
-import { BACKLOG_SIZES, type BacklogSizes } from "../../../src/metadata/store/backlog/backlog.ts";
-import { MetadataStore } from "../../../src/metadata/store/metadata-store.ts";
-import { type MetadataTable, openTable } from "../../../src/metadata/store/table.ts";
-import { callAlone } from "../../../src/metadata/store/writer/thread.ts";
-import type { Blobs } from "../../../src/node/blobs.ts";
-import type { Machine } from "../../../src/node/machine.ts";
-import type { OwnDrive } from "../../../src/node/own-drive.ts";
-import { buildParts, type NodeParts, startParts, stopParts } from "../../../src/node/parts.ts";
-import { Wiring } from "../../../src/node/wiring.ts";
-import type { MultipartUploads } from "../../../src/objects/multipart/multipart-uploads.ts";
-import type { Objects } from "../../../src/objects/objects.ts";
-import type { UniqueObjects } from "../../../src/objects/unique-objects.ts";
-import { UuidConflict } from "../../../src/peer/node-client.ts";
-import type { NodeInfo } from "../../../src/peer/protocol.ts";
-import { makeTables } from "../../../src/placement/table.ts";
-import type { AntiEntropy } from "../../../src/repair/anti-entropy.ts";
-import type { LocalPeer } from "../../../src/replica/local-peer.ts";
-import type { StatusContext } from "../../../src/serving/context.ts";
-import type { Backend } from "../../../src/storage/backend.ts";
-import { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
-import type { KeySet } from "../../../src/storage/key-table.ts";
-import type { OpenedBackend } from "../../../src/storage/open.ts";
-import type { Compacted } from "../../../src/storage/segments/compaction.ts";
+import type { Cluster } from "../../../src/dht/cluster/cluster.ts";
+import type { Heartbeat } from "../../../src/dht/cluster/heartbeat.ts";
+import type { Identity } from "../../../src/dht/cluster/identity.ts";
+import type { Placements } from "../../../src/dht/cluster/placements.ts";
+import { UuidConflict } from "../../../src/dht/peer/node-client.ts";
+import type { NodeInfo } from "../../../src/dht/peer/protocol.ts";
+import { makeTables } from "../../../src/dht/placement/table.ts";
+import type { AntiEntropy } from "../../../src/dht/repair/anti-entropy.ts";
+import type { LocalPeer } from "../../../src/dht/replica/local-peer.ts";
+import type { Backend } from "../../../src/dht/storage/backend.ts";
+import { DiskBackend } from "../../../src/dht/storage/disk/disk-backend.ts";
+import type { KeySet } from "../../../src/dht/storage/key-table.ts";
+import type { OpenedBackend } from "../../../src/dht/storage/open.ts";
+import type { Compacted } from "../../../src/dht/storage/segments/compaction.ts";
+import type { ObjectVersion, StaleReads } from "../../../src/model/metadata/object-version.ts";
+import type { MetadataAntiEntropy } from "../../../src/model/metadata/replication/anti-entropy.ts";
+import { BACKLOG_SIZES, type BacklogSizes } from "../../../src/model/metadata/store/backlog/backlog.ts";
+import { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
+import { type MetadataTable, openTable } from "../../../src/model/metadata/store/table.ts";
+import { callAlone } from "../../../src/model/metadata/store/writer/thread.ts";
+import type { MultipartUploads } from "../../../src/model/objects/multipart/multipart-uploads.ts";
+import type { Objects } from "../../../src/model/objects/objects.ts";
+import type { UniqueObjects } from "../../../src/model/objects/unique-objects.ts";
+import type { Blobs } from "../../../src/server/node/blobs.ts";
+import type { Machine } from "../../../src/server/node/machine.ts";
+import type { OwnDrive } from "../../../src/server/node/own-drive.ts";
+import { buildParts, type NodeParts, startParts, stopParts } from "../../../src/server/node/parts.ts";
+import { Wiring } from "../../../src/server/node/wiring.ts";
 import { statusContextOf } from "./health/status-context.ts";
 import type { SimClock, SimTime } from "./sim-clock.ts";
 import type { SimNetwork } from "./sim-network.ts";
@@ -310,7 +310,7 @@ export class NodeRun implements ServingNode {
 
   /** The bucket must be a `SimBucket`. */
   private async openBucket(wiring: Wiring, bucket = ""): Promise<OpenedBackend> {
-    const { S3Backend } = await import("../../../src/storage/s3/s3.ts"); // the S3 library takes long to load
+    const { S3Backend } = await import("../../../src/dht/storage/s3/s3.ts"); // the S3 library takes long to load
     const { uuid, clock, random, disk } = this.options;
     const credentials = { accessKeyId: "simulated", secretAccessKey: "simulated" };
     const backend = await S3Backend.open({

@@ -1,4 +1,4 @@
-import { POOLED_STAGE_MIN_BYTES } from "../../../src/storage/fs/stage-memory.ts";
+import { POOLED_STAGE_MIN_BYTES } from "../../../src/dht/storage/fs/stage-memory.ts";
 import type { SeededRandom } from "../fakes/seeded-random.ts";
 import { storeBlob } from "../storage/store-blob.ts";
 import { type CrashedStorage, filesOnly } from "./crashes.ts";

@@ -2,7 +2,7 @@ import "../erase-released.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import type { Random } from "../../../src/core/random.ts";
-import { ownersOf } from "../../../src/repair/repair-plan.ts";
+import { ownersOf } from "../../../src/dht/repair/repair-plan.ts";
 import { Chaos } from "./chaos.ts";
 import { runNames } from "./names/run-names.ts";
 import type { SimSettings } from "./node-run.ts";

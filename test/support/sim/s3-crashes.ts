@@ -1,10 +1,10 @@
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import type { Backend } from "../../../src/storage/backend.ts";
-import type { FileSystem } from "../../../src/storage/fs/file-system.ts";
-import { S3Layout } from "../../../src/storage/s3/layout.ts";
-import { S3Backend } from "../../../src/storage/s3/s3.ts";
-import { S3_PART_BYTES } from "../../../src/storage/s3/upload.ts";
+import type { Backend } from "../../../src/dht/storage/backend.ts";
+import type { FileSystem } from "../../../src/dht/storage/fs/file-system.ts";
+import { S3Layout } from "../../../src/dht/storage/s3/layout.ts";
+import { S3Backend } from "../../../src/dht/storage/s3/s3.ts";
+import { S3_PART_BYTES } from "../../../src/dht/storage/s3/upload.ts";
 import type { SeededRandom } from "../fakes/seeded-random.ts";
 import { type FakeObject, type FakeRequest, FakeS3, type Fault } from "../s3/fake-s3.ts";
 import { BUCKET, placeOn } from "../s3/s3-server.ts";

@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
-import { leastReplicasOf } from "../../../src/cluster/membership.ts";
 import { CaskError, hasCode, messageOf } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import type { Random } from "../../../src/core/random.ts";
-import type { Backend, Stage } from "../../../src/storage/backend.ts";
+import { leastReplicasOf } from "../../../src/dht/cluster/membership.ts";
+import type { Backend, Stage } from "../../../src/dht/storage/backend.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { type Detector, watchEachOther } from "./failure-detector.ts";
 import { FileClients } from "./file-clients.ts";

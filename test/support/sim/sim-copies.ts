@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 import { hexOf, type Key } from "../../../src/core/key.ts";
-import { keyOfFile, Layout } from "../../../src/storage/fs/layout.ts";
+import { keyOfFile, Layout } from "../../../src/dht/storage/fs/layout.ts";
 import { ROOT } from "./node-run.ts";
 import type { SimDisk } from "./sim-disk.ts";
 import type { SimFile } from "./sim-file.ts";

@@ -1,20 +1,17 @@
-import type { UploadJournal } from "../../../src/blobs/upload-journal.ts";
-import type { Cluster } from "../../../src/cluster/cluster.ts";
-import type { Placements } from "../../../src/cluster/placements.ts";
+import type { StatusContext } from "../../../src/api/serving/context.ts";
+import { answerOverview } from "../../../src/api/status/snapshot.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import type { KeyDigest, KeyRange } from "../../../src/core/key-range.ts";
 import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS, VOUCH_TIMEOUT_MS } from "../../../src/core/limits.ts";
 import type { ReplicaPurpose } from "../../../src/core/space-policy.ts";
-import type { MetadataAntiEntropy } from "../../../src/metadata/replication/anti-entropy.ts";
-import type { Decider } from "../../../src/metadata/replication/decider.ts";
-import type { Exchange } from "../../../src/metadata/replication/exchange.ts";
-import type { CleanUp } from "../../../src/node/clean-up.ts";
-import type { Objects } from "../../../src/objects/objects.ts";
-import type { CleanUpAnswer, CleanUpRequest } from "../../../src/peer/clean-up-protocol.ts";
-import type { JournalCursor, JournalPage } from "../../../src/peer/journal-protocol.ts";
-import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "../../../src/peer/metadata-protocol.ts";
-import { type NodeOverview, type OverviewRequest, parseOverview } from "../../../src/peer/overview-protocol.ts";
+import type { UploadJournal } from "../../../src/dht/blobs/upload-journal.ts";
+import type { Cluster } from "../../../src/dht/cluster/cluster.ts";
+import type { Placements } from "../../../src/dht/cluster/placements.ts";
+import type { CleanUpAnswer, CleanUpRequest } from "../../../src/dht/peer/clean-up-protocol.ts";
+import type { JournalCursor, JournalPage } from "../../../src/dht/peer/journal-protocol.ts";
+import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "../../../src/dht/peer/metadata-protocol.ts";
+import { type NodeOverview, type OverviewRequest, parseOverview } from "../../../src/dht/peer/overview-protocol.ts";
 import type {
   BlobBody,
   BlobSource,
@@ -28,8 +25,8 @@ import type {
   ReplicaStatus,
   Vouch,
   VouchRequest,
-} from "../../../src/peer/peer.ts";
-import { withMembers } from "../../../src/peer/peer.ts";
+} from "../../../src/dht/peer/peer.ts";
+import { withMembers } from "../../../src/dht/peer/peer.ts";
 import type {
   Announcement,
   ChangesPart,
@@ -37,12 +34,15 @@ import type {
   ConditionalChange,
   Confirmation,
   VersionRecord,
-} from "../../../src/peer/replication-protocol.ts";
-import type { LocalPeer } from "../../../src/replica/local-peer.ts";
-import { isSmall, readVerified, verifiedChunks } from "../../../src/replica/verify.ts";
-import type { VouchServer } from "../../../src/replica/vouch-server.ts";
-import type { StatusContext } from "../../../src/serving/context.ts";
-import { answerOverview } from "../../../src/serving/status/snapshot.ts";
+} from "../../../src/dht/peer/replication-protocol.ts";
+import type { LocalPeer } from "../../../src/dht/replica/local-peer.ts";
+import { isSmall, readVerified, verifiedChunks } from "../../../src/dht/replica/verify.ts";
+import type { VouchServer } from "../../../src/dht/replica/vouch-server.ts";
+import type { MetadataAntiEntropy } from "../../../src/model/metadata/replication/anti-entropy.ts";
+import type { Decider } from "../../../src/model/metadata/replication/decider.ts";
+import type { Exchange } from "../../../src/model/metadata/replication/exchange.ts";
+import type { Objects } from "../../../src/model/objects/objects.ts";
+import type { CleanUp } from "../../../src/server/node/clean-up.ts";
 import type { Reached, SimNetwork } from "./sim-network.ts";
 
 /** What a peer needs of the target process. */

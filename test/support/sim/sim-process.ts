@@ -1,8 +1,8 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { CaskError } from "../../../src/core/errors.ts";
-import type { FileSystem } from "../../../src/storage/fs/file-system.ts";
-import type { HeldLock } from "../../../src/storage/fs/folder-lock.ts";
+import type { FileSystem } from "../../../src/dht/storage/fs/file-system.ts";
+import type { HeldLock } from "../../../src/dht/storage/fs/folder-lock.ts";
 import type { SimCall, SimDisk, Verdict } from "./sim-disk.ts";
 import { simError } from "./sim-errors.ts";
 import type { SimFile } from "./sim-file.ts";

@@ -1,7 +1,7 @@
 import type { Random } from "../../../src/core/random.ts";
-import type { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
-import type { FileSystem } from "../../../src/storage/fs/file-system.ts";
-import { Layout } from "../../../src/storage/fs/layout.ts";
+import type { DiskBackend } from "../../../src/dht/storage/disk/disk-backend.ts";
+import type { FileSystem } from "../../../src/dht/storage/fs/file-system.ts";
+import { Layout } from "../../../src/dht/storage/fs/layout.ts";
 import { openTiers } from "../storage/real-tiers.ts";
 import type { SimDisk } from "./sim-disk.ts";
 import type { SimProcess } from "./sim-process.ts";

@@ -1,7 +1,7 @@
 import type { ByteBudget } from "../../../src/core/memory/byte-budget.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import type { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
-import { Layout } from "../../../src/storage/fs/layout.ts";
+import type { DiskBackend } from "../../../src/dht/storage/disk/disk-backend.ts";
+import { Layout } from "../../../src/dht/storage/fs/layout.ts";
 import { openTiers } from "./real-tiers.ts";
 import { WatchedFiles } from "./watched-files.ts";
 

@@ -1,7 +1,7 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
-import { IncompleteListing, type StoredBlob } from "../../../src/storage/backend.ts";
-import { MemoryBackend } from "../../../src/storage/memory.ts";
+import { IncompleteListing, type StoredBlob } from "../../../src/dht/storage/backend.ts";
+import { MemoryBackend } from "../../../src/dht/storage/memory.ts";
 
 export type Fault = "unopenable" | "unreadable" | "hanging";
 

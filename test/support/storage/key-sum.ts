@@ -1,6 +1,6 @@
 import { KEY_BYTES, type Key, writeKey } from "../../../src/core/key.ts";
 import type { KeyDigest } from "../../../src/core/key-range.ts";
-import { digestOf, hashKeyBytes, SUM_LANES } from "../../../src/storage/key-table.ts";
+import { digestOf, hashKeyBytes, SUM_LANES } from "../../../src/dht/storage/key-table.ts";
 
 /** Adds up keys one by one: what the digest of a key table must be equal to. */
 export class KeySum {

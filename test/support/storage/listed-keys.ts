@@ -3,9 +3,9 @@ import type { Key } from "../../../src/core/key.ts";
 import { keyOfHex } from "../../../src/core/key.ts";
 import type { KeyDigest, KeyRange } from "../../../src/core/key-range.ts";
 import { KEYS_PAGE_MAX_COUNT } from "../../../src/core/limits.ts";
-import type { KeysPage } from "../../../src/peer/peer.ts";
-import { digestsJson, rangeJson, rangesJson } from "../../../src/peer/repair-protocol.ts";
-import { KeyTable } from "../../../src/storage/key-table.ts";
+import type { KeysPage } from "../../../src/dht/peer/peer.ts";
+import { digestsJson, rangeJson, rangesJson } from "../../../src/dht/peer/repair-protocol.ts";
+import { KeyTable } from "../../../src/dht/storage/key-table.ts";
 
 /** Keys that count the cost of comparing them: the number of requests, and their bytes as JSON. */
 export class ListedKeys {

@@ -6,7 +6,7 @@ import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { type Random, SystemRandom } from "../../../src/core/random.ts";
-import type { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
+import type { DiskBackend } from "../../../src/dht/storage/disk/disk-backend.ts";
 import { Acknowledged } from "../processes/acknowledged.ts";
 import { cutOff, type FileSystemName, makeImage, makeImageOf, whileMounted } from "./loop-disk.ts";
 import { openTiers, type Tiers } from "./real-tiers.ts";

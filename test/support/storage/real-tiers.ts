@@ -1,7 +1,7 @@
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { RateLimit } from "../../../src/core/async/rate-limit.ts";
-import { DiskBackend } from "../../../src/storage/disk/disk-backend.ts";
-import type { FileStoreOptions } from "../../../src/storage/disk/file-store.ts";
+import { DiskBackend } from "../../../src/dht/storage/disk/disk-backend.ts";
+import type { FileStoreOptions } from "../../../src/dht/storage/disk/file-store.ts";
 
 /** `files`: each replica is a file. `segments`: small replicas are in small segments. */
 export type Tiers = "files" | "segments";

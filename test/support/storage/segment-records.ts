@@ -1,8 +1,8 @@
 import { open, readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { hexOf, type Key } from "../../../src/core/key.ts";
-import type { Stat } from "../../../src/storage/backend.ts";
-import { RECORD_HEADER_BYTES } from "../../../src/storage/segments/record-format.ts";
+import type { Stat } from "../../../src/dht/storage/backend.ts";
+import { RECORD_HEADER_BYTES } from "../../../src/dht/storage/segments/record-format.ts";
 
 /** The position of a replica in a segment. */
 export interface RecordAt {

@@ -3,7 +3,7 @@ import { mkdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { OWN_FOLDER } from "../../../src/config/minio/folder.ts";
 import { KIB } from "../../../src/core/limits.ts";
-import { BALLAST_STEP_BYTES } from "../../../src/storage/disk/ballast.ts";
+import { BALLAST_STEP_BYTES } from "../../../src/dht/storage/disk/ballast.ts";
 import { alone } from "../machines/commands.ts";
 import { Fleet } from "../machines/fleet.ts";
 import { lastingProblem, unless } from "../machines/judge.ts";

@@ -1,5 +1,5 @@
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
-import type { Backend, CommitOutcome, StoredBlob } from "../../../src/storage/backend.ts";
+import type { Backend, CommitOutcome, StoredBlob } from "../../../src/dht/storage/backend.ts";
 
 /** Stores bytes like the service: staged in chunks, committed under a key, released. */
 export async function storeBlob(

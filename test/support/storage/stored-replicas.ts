@@ -8,7 +8,7 @@ import {
   recordBytes,
   SEGMENT_HEADER_BYTES,
   type SegmentSalt,
-} from "../../../src/storage/segments/record-format.ts";
+} from "../../../src/dht/storage/segments/record-format.ts";
 
 interface Segment {
   readonly salt: SegmentSalt;

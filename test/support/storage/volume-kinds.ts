@@ -3,7 +3,7 @@ import { appendFile, mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { KIB, MIB } from "../../../src/core/limits.ts";
-import { isNoSpace } from "../../../src/storage/fs/storage-error.ts";
+import { isNoSpace } from "../../../src/dht/storage/fs/storage-error.ts";
 import { FILE_SYSTEMS, makeImage, makeImageOf, unmount, whileMounted } from "./loop-disk.ts";
 
 const execute = promisify(execFile);

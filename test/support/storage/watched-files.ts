@@ -1,5 +1,5 @@
 import type { FileHandle } from "node:fs/promises";
-import { type FileSystem, systemFiles } from "../../../src/storage/fs/file-system.ts";
+import { type FileSystem, systemFiles } from "../../../src/dht/storage/fs/file-system.ts";
 
 /** A call that reached the operating system: `rename` of a path, `sync` of an open file, … */
 export interface Call {

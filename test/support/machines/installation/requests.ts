@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { buffer } from "node:stream/consumers";
 import { createSecureContext } from "node:tls";
-import type { StatusOfAll } from "../../../../src/protocol/status.ts";
+import type { StatusOfAll } from "../../../../src/api/schemas/status.ts";
 import { until } from "../../processes/processes.ts";
 import { type Credentials, signedHeaders, type ToSend } from "../../s3/signed-request.ts";
 import type { Host } from "./host.ts";

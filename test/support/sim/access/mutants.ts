@@ -1,19 +1,23 @@
 type Edit = readonly [file: string, from: string, to: string];
 
 const NO_GUARD: Edit = [
-  "backup/restoring/access-guard.ts",
+  "cli/backup/restoring/access-guard.ts",
   ".filter((settings) => !haveSameAccess(settings, present))",
   ".filter(() => false)",
 ];
 
-const NO_CONSENSUS: Edit = ["metadata/update-record.ts", "usesDecider = !replicator.isAlone", "usesDecider = false"];
+const NO_CONSENSUS: Edit = [
+  "model/metadata/update-record.ts",
+  "usesDecider = !replicator.isAlone",
+  "usesDecider = false",
+];
 
 const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
   [
     "restore-keeps-deny",
     "a bucket that got an object before the restore keeps its own policy",
     [
-      "backup/restoring/choose-settings.ts",
+      "cli/backup/restoring/choose-settings.ts",
       "strictest(name, saved, accessLimit)",
       "accessSettingsOf(bucket.hasVersions ? present : saved)",
     ],
@@ -22,39 +26,43 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "prefix-keeps-block",
     "the restore of a prefix ignores the saved restrictions",
-    ["backup/restoring/restore-lines.ts", "if (enclosing) await buckets.restore(enclosing, { isPartial: true });", ""],
+    [
+      "cli/backup/restoring/restore-lines.ts",
+      "if (enclosing) await buckets.restore(enclosing, { isPartial: true });",
+      "",
+    ],
   ],
   ["restore-guard", "a restore into a bucket that was opened up publishes objects", NO_GUARD],
   [
     "history-keeps-deny",
     "the history of a deleted bucket has no Deny",
-    ["access/history-access.ts", "statementsOfPolicy(settings, question.bucket)", "[]"],
+    ["api/access/history-access.ts", "statementsOfPolicy(settings, question.bucket)", "[]"],
   ],
   [
     "history-not-inherited",
     "the next owner of a bucket name reads the history",
-    ["access/history-access.ts", "readers.includes(this.fingerprintOf(caller.key))", "readers"],
+    ["api/access/history-access.ts", "readers.includes(this.fingerprintOf(caller.key))", "readers"],
   ],
   [
     "rollback-keeps-restrictions",
     "a deleted bucket's objects return without its restrictions",
-    ["buckets/bucket-requests.ts", "await this.set(bucket, needed, { basedOn: settings });", ""],
+    ["model/buckets/bucket-requests.ts", "await this.set(bucket, needed, { basedOn: settings });", ""],
   ],
   [
     "policy-identity",
     "sessions of a removed policy get the built-in one",
-    ["access/temporary-credentials.ts", "stored.policyIdOf(name)", '""'],
+    ["api/access/temporary-credentials.ts", "stored.policyIdOf(name)", '""'],
   ],
   [
     "user-identity",
     "cookies and links revive with a user that is added again",
-    ["iam/stored-keys.ts", "JSON.stringify([name, validSinceMs(row), secret])", "JSON.stringify([name, secret])"],
+    ["model/iam/stored-keys.ts", "JSON.stringify([name, validSinceMs(row), secret])", "JSON.stringify([name, secret])"],
   ],
   [
     "password-keeps-deny",
     "a new password drops a policy that is attached at the same moment",
     [
-      "iam/stored-keys.ts",
+      "model/iam/stored-keys.ts",
       "await this.update(former, former.isUser ? {} : { isUser: true }, secret);",
       "await this.addRow({ ...key, secret }, nowMs, []);",
     ],
@@ -62,18 +70,18 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "implicit-bucket-lasts",
     "a bucket vanishes with its last object, and leaves its history to the next owner of the name",
-    ["buckets/buckets.ts", "await this.implicit.add(version);", "return;"],
+    ["model/buckets/buckets.ts", "await this.implicit.add(version);", "return;"],
   ],
   [
     "listing-hides-history",
     "the next owner of a bucket name lists the history",
-    ["access/access.ts", "this.history.hiddenFrom(caller)", "undefined"],
+    ["api/access/access.ts", "this.history.hiddenFrom(caller)", "undefined"],
   ],
   [
     "versions-not-inherited",
     "the next owner of a versioned bucket's name reads its versions",
     [
-      "buckets/deleted-buckets.ts",
+      "model/buckets/deleted-buckets.ts",
       'version.state === "live" &&',
       '(version.state === "live" || version.details.isVersioned) &&',
     ],
@@ -81,7 +89,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "edit-keeps-removal",
     "an edit revives a service account that is removed at the same moment",
-    ["metadata/store/record-updates.ts", "{ atMs, order, ", "{ atMs, "],
+    ["model/metadata/store/record-updates.ts", "{ atMs, order, ", "{ atMs, "],
     NO_CONSENSUS,
   ],
   [

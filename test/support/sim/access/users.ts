@@ -1,6 +1,6 @@
+import { ACCOUNT_KEY } from "../../../../src/api/serving/rules/service-accounts.ts";
 import type { AccessKey } from "../../../../src/core/access-key.ts";
 import { CaskError, ignoring } from "../../../../src/core/errors.ts";
-import { ACCOUNT_KEY } from "../../../../src/serving/rules/service-accounts.ts";
 import { allow, deny, policy } from "../../access/policies.ts";
 import { basic, type Front, type Headers } from "./front.ts";
 import { ANYBODY, type Principal } from "./ledger.ts";

@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
-import { tooFewReplicas } from "../../../../src/blobs/put.ts";
-import type { BucketSettings } from "../../../../src/buckets/settings.ts";
+import { tooFewReplicas } from "../../../../src/dht/blobs/put.ts";
+import type { BucketSettings } from "../../../../src/model/buckets/settings.ts";
 import { allow, policy } from "../../access/policies.ts";
 import { bodyOf, completeFile, replyTo } from "../names/requests.ts";
 import type { Host } from "../sim-cluster.ts";

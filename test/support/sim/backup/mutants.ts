@@ -4,48 +4,48 @@ export const BACKUP_MUTANTS = [
     name: "backup-misses-users",
     what: "a change of an access key or a policy alone is not saved",
     hunter: "backup",
-    edits: [{ file: "src/api/operators/backup-lines.ts", from: "[storedKeys.revision, stable]", to: "stable" }],
+    edits: [{ file: "src/api/main/operators/backup-lines.ts", from: "[storedKeys.revision, stable]", to: "stable" }],
   },
   {
     name: "backup-prunes-changes",
     what: "pruning deletes the contents that only change files name",
     hunter: "backup",
-    edits: [{ file: "src/backup/keep.ts", from: "[...changes.values()].flat()", to: "[]" }],
+    edits: [{ file: "src/cli/backup/keep.ts", from: "[...changes.values()].flat()", to: "[]" }],
   },
   {
     name: "backup-ignores-versioning",
     what: "unchanged objects get no versions when versioning is enabled",
     hunter: "backup",
-    edits: [{ file: "src/backup/changes/saved-state.ts", from: "return placement ?", to: "return false ?" }],
+    edits: [{ file: "src/cli/backup/changes/saved-state.ts", from: "return placement ?", to: "return false ?" }],
   },
   {
     name: "backup-skips-unreadable",
     what: "an unreadable object counts as saved",
     hunter: "backup",
-    edits: [{ file: "src/backup/saver.ts", from: "this.unreadableVersions++", to: "continue" }],
+    edits: [{ file: "src/cli/backup/saver.ts", from: "this.unreadableVersions++", to: "continue" }],
   },
   {
     name: "backup-ignores-purged-rows",
     what: "changes are listed although the rows of deletions are purged",
     hunter: "backup",
-    test: "test/backup/continuous",
-    edits: [{ file: "src/metadata/store/backup-listing.ts", from: "!covers(since, purged)", to: "false" }],
+    test: "test/cli/backup/continuous",
+    edits: [{ file: "src/model/metadata/store/backup-listing.ts", from: "!covers(since, purged)", to: "false" }],
   },
   {
     name: "backup-trusts-position",
     what: "changes are listed by a node that has lost earlier ones",
     hunter: "backup",
-    test: "test/backup/continuous",
-    edits: [{ file: "src/metadata/store/backup-listing.ts", from: "!has(db, position)", to: "false" }],
+    test: "test/cli/backup/continuous",
+    edits: [{ file: "src/model/metadata/store/backup-listing.ts", from: "!has(db, position)", to: "false" }],
   },
   {
     name: "backup-ignores-overlap",
     what: "a runner goes on from its listing, although a later file may lack part of that",
     hunter: "backup",
-    test: "test/backup/continuous",
+    test: "test/cli/backup/continuous",
     edits: [
       {
-        file: "src/backup/continuous/change-writer.ts",
+        file: "src/cli/backup/continuous/change-writer.ts",
         from: "      position: probe.position,\n",
         to: "      position: (await positionOf(changes))?.position ?? {},\n",
       },
@@ -55,134 +55,146 @@ export const BACKUP_MUTANTS = [
     name: "backup-prunes-blobs",
     what: "pruning deletes the contents that only blob lists name",
     hunter: "backup",
-    edits: [{ file: "src/backup/keep.ts", from: "forEachOf(blobLists,", to: "forEachOf([]," }],
+    edits: [{ file: "src/cli/backup/keep.ts", from: "forEachOf(blobLists,", to: "forEachOf([]," }],
   },
   {
     name: "backup-ignores-journal-gap",
     what: "blobs from before a restart count as saved",
     hunter: "backup",
-    edits: [{ file: "src/blobs/upload-journal.ts", from: "hasGap: !isValid", to: "hasGap: !after" }],
+    edits: [{ file: "src/dht/blobs/upload-journal.ts", from: "hasGap: !isValid", to: "hasGap: !after" }],
   },
   {
     name: "backup-ignores-silent-member",
     what: "the blobs of a member that does not answer count as saved",
     hunter: "backup",
-    test: "test/blobs/upload-journal",
-    edits: [{ file: "src/blobs/upload-journal.ts", from: "hasAllMembers = false", to: "continue" }],
+    test: "test/dht/blobs/upload-journal",
+    edits: [{ file: "src/dht/blobs/upload-journal.ts", from: "hasAllMembers = false", to: "continue" }],
   },
   {
     name: "backup-skips-unreadable-blob",
     what: "an unreadable blob counts as saved",
     hunter: "backup",
-    edits: [{ file: "src/backup/saver.ts", from: "this.unreadableBlobs.insert(key);", to: "" }],
+    edits: [{ file: "src/cli/backup/saver.ts", from: "this.unreadableBlobs.insert(key);", to: "" }],
   },
   {
     name: "backup-drops-late-blob-lists",
     what: "a snapshot hides the blob lists that follow it",
     hunter: "backup",
-    edits: [{ file: "src/backup/changes/blob-lists.ts", from: "list.name <= (", to: '"" < (' }],
+    edits: [{ file: "src/cli/backup/changes/blob-lists.ts", from: "list.name <= (", to: '"" < (' }],
   },
   {
     name: "backup-prunes-beside-round",
     what: "pruning deletes what a concurrent round needs",
     hunter: "backup",
-    edits: [{ file: "src/backup/shared-target.ts", from: "if (this.reserved.has(key)) return;", to: "" }],
+    edits: [{ file: "src/cli/backup/shared-target.ts", from: "if (this.reserved.has(key)) return;", to: "" }],
   },
   {
     name: "backup-prunes-unfinished",
     what: "pruning deletes what a failed round has sent",
     hunter: "backup",
-    test: "test/backup/continuous",
-    edits: [{ file: "src/backup/keep.ts", from: "released && !released.has(key)", to: "false" }],
+    test: "test/cli/backup/continuous",
+    edits: [{ file: "src/cli/backup/keep.ts", from: "released && !released.has(key)", to: "false" }],
   },
   {
     name: "backup-resends-after-failure",
     what: "any failure of the target counts as a lack of space",
     hunter: "backup",
-    edits: [{ file: "src/backup/continuous/rounds.ts", from: "!isTargetFull(error)", to: "false" }],
+    edits: [{ file: "src/cli/backup/continuous/rounds.ts", from: "!isTargetFull(error)", to: "false" }],
   },
   {
     name: "backup-fears-turnover",
     what: "rotating keys count as a loss",
     hunter: "backup",
-    edits: [{ file: "src/backup/snapshots/comparison.ts", from: "Math.max(0, lost[unit] - decrease)", to: "0" }],
+    edits: [{ file: "src/cli/backup/snapshots/comparison.ts", from: "Math.max(0, lost[unit] - decrease)", to: "0" }],
   },
   {
     name: "backup-keeps-contents",
     what: "pruning frees no space",
     hunter: "backup",
-    edits: [{ file: "src/backup/keep.ts", from: "key !== null && !referenced.has(key)", to: "false" }],
+    edits: [{ file: "src/cli/backup/keep.ts", from: "key !== null && !referenced.has(key)", to: "false" }],
   },
   {
     name: "backup-prunes-before-loss",
     what: "only the last snapshot before a loss stays",
     hunter: "backup",
     edits: [
-      { file: "src/backup/retention.ts", from: "number <= loss.number", to: "[0, 1].includes(loss.number - number)" },
+      {
+        file: "src/cli/backup/retention.ts",
+        from: "number <= loss.number",
+        to: "[0, 1].includes(loss.number - number)",
+      },
     ],
   },
   {
     name: "backup-holds-after-loss",
     what: "nothing is pruned after a loss",
     hunter: "backup",
-    edits: [{ file: "src/backup/retention.ts", from: "loss && number <= loss.number", to: "loss" }],
+    edits: [{ file: "src/cli/backup/retention.ts", from: "loss && number <= loss.number", to: "loss" }],
   },
   {
     name: "backup-prunes-lists-before-loss",
     what: "the blob lists from before a loss are pruned",
     hunter: "backup",
-    edits: [{ file: "src/backup/retention.ts", from: "loss && isIncludedIn(loss, list)", to: "false" }],
+    edits: [{ file: "src/cli/backup/retention.ts", from: "loss && isIncludedIn(loss, list)", to: "false" }],
   },
   {
     name: "backup-misses-slow-loss",
     what: "a loss in small steps goes unnoticed",
     hunter: "backup",
-    edits: [{ file: "src/backup/snapshots/next-header.ts", from: "isAccepted || isNewLoss ?", to: "true ?" }],
+    edits: [{ file: "src/cli/backup/snapshots/next-header.ts", from: "isAccepted || isNewLoss ?", to: "true ?" }],
   },
   {
     name: "backup-renews-loss",
     what: "the same loss is noticed again every day",
     hunter: "backup",
-    edits: [{ file: "src/backup/snapshots/losses.ts", from: "lastLoss(own)?.number ?? ", to: "" }],
+    edits: [{ file: "src/cli/backup/snapshots/losses.ts", from: "lastLoss(own)?.number ?? ", to: "" }],
   },
   {
     name: "backup-forgets-acceptance",
     what: "an accepted loss returns when the accepting snapshot is pruned",
     hunter: "backup",
-    test: "test/backup/losses",
+    test: "test/cli/backup/losses",
     edits: [
-      { file: "src/backup/snapshots/next-header.ts", from: "lastAcceptedNumber(own) || undefined", to: "undefined" },
+      {
+        file: "src/cli/backup/snapshots/next-header.ts",
+        from: "lastAcceptedNumber(own) || undefined",
+        to: "undefined",
+      },
     ],
   },
   {
     name: "backup-offers-snapshots-only",
     what: "the choices leave out what was stored after the snapshot",
     hunter: "backup",
-    edits: [{ file: "src/backup/timeline/timeline.ts", from: "[...snapshot.changes, ...lists]", to: "[]" }],
+    edits: [{ file: "src/cli/backup/timeline/timeline.ts", from: "[...snapshot.changes, ...lists]", to: "[]" }],
   },
   {
     name: "backup-offers-one-state",
     what: "the choices leave out what was stored during the loss",
     hunter: "backup",
-    edits: [{ file: "src/backup/timeline/before-loss.ts", from: "POINTS_MAX_COUNT = 5", to: "POINTS_MAX_COUNT = 1" }],
+    edits: [
+      { file: "src/cli/backup/timeline/before-loss.ts", from: "POINTS_MAX_COUNT = 5", to: "POINTS_MAX_COUNT = 1" },
+    ],
   },
   {
     name: "backup-offers-turnover",
     what: "rotating keys decide which states are offered",
     hunter: "backup",
-    edits: [{ file: "src/backup/timeline/before-loss.ts", from: "missing.forgetTurnover();", to: "" }],
+    edits: [{ file: "src/cli/backup/timeline/before-loss.ts", from: "missing.forgetTurnover();", to: "" }],
   },
   {
     name: "backup-rollback-omits-blobs",
     what: "the advice after a rollback leaves out the last blobs",
     hunter: "backup",
-    edits: [{ file: "src/backup/changes/rollback.ts", from: "lastList ?", to: "false ?" }],
+    edits: [{ file: "src/cli/backup/changes/rollback.ts", from: "lastList ?", to: "false ?" }],
   },
   {
     name: "backup-hides-rolled-back-blobs",
     what: "a rollback that loses only blobs is not reported",
     hunter: "backup",
-    edits: [{ file: "src/backup/continuous/blob-search.ts", from: "if (revealsLosses) await", to: "if (false) await" }],
+    edits: [
+      { file: "src/cli/backup/continuous/blob-search.ts", from: "if (revealsLosses) await", to: "if (false) await" },
+    ],
   },
   {
     name: "backup-prunes-unlisted-snapshot",
@@ -190,24 +202,24 @@ export const BACKUP_MUTANTS = [
     hunter: "backup",
     edits: [
       {
-        file: "src/backup/index-files.ts",
+        file: "src/cli/backup/index-files.ts",
         from: "after !== undefined && !paths.has(snapshotPath(after))",
         to: "false",
       },
-      { file: "src/backup/retention.ts", from: "const last = catalog[at];", to: "const last = catalog.at(at);" },
+      { file: "src/cli/backup/retention.ts", from: "const last = catalog[at];", to: "const last = catalog.at(at);" },
     ],
   },
   {
     name: "backup-trusts-one-listing",
     what: "pruning takes one empty listing for an empty folder",
     hunter: "backup",
-    edits: [{ file: "src/backup/index-files.ts", from: "LISTINGS_COUNT = 2", to: "LISTINGS_COUNT = 1" }],
+    edits: [{ file: "src/cli/backup/index-files.ts", from: "LISTINGS_COUNT = 2", to: "LISTINGS_COUNT = 1" }],
   },
   {
     name: "backup-trusts-404",
     what: "a listed snapshot that gets a 404 counts as deleted",
     hunter: "backup",
-    edits: [{ file: "src/backup/snapshots/catalog.ts", from: "return isStillListed ?", to: "return false ?" }],
+    edits: [{ file: "src/cli/backup/snapshots/catalog.ts", from: "return isStillListed ?", to: "return false ?" }],
   },
   {
     name: "backup-offers-newest-last",
@@ -215,7 +227,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup",
     edits: [
       {
-        file: "src/backup/snapshots/offers.ts",
+        file: "src/cli/backup/snapshots/offers.ts",
         from: "latest permissions and locks`, ...lines];",
         to: "latest permissions and locks`, ...lines].reverse();",
       },
@@ -227,7 +239,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup",
     edits: [
       {
-        file: "src/backup/restoring/iam-restore.ts",
+        file: "src/cli/backup/restoring/iam-restore.ts",
         from: "!isSameKey(saved, limit.access.keys.get(saved.name))",
         to: "false",
       },
@@ -237,16 +249,20 @@ export const BACKUP_MUTANTS = [
     name: "backup-reopens-bucket",
     what: "an older state makes a bucket public that was closed later",
     hunter: "backup",
-    test: "test/backup/recovered-access",
+    test: "test/cli/backup/recovered-access",
     edits: [
-      { file: "src/backup/restoring/bucket-restore.ts", from: "limit?.restrict(bucket, saved) ?? saved", to: "saved" },
+      {
+        file: "src/cli/backup/restoring/bucket-restore.ts",
+        from: "limit?.restrict(bucket, saved) ?? saved",
+        to: "saved",
+      },
     ],
   },
   {
     name: "backup-knows-only-volumes",
     what: "a cluster with new drives is taken for another one",
     hunter: "backup",
-    edits: [{ file: "src/backup/snapshots/own-cluster.ts", from: "of newestFirst", to: "of []" }],
+    edits: [{ file: "src/cli/backup/snapshots/own-cluster.ts", from: "of newestFirst", to: "of []" }],
   },
   {
     name: "restore-trusts-volume",
@@ -254,7 +270,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup-recovery",
     edits: [
       {
-        file: "src/backup/snapshots/own-cluster.ts",
+        file: "src/cli/backup/snapshots/own-cluster.ts",
         from: "hasCommonVolume && hasOnlyBlobs && snapshots.some(({ blobs = 0 }) => blobs > 0)",
         to: "hasCommonVolume",
       },
@@ -265,7 +281,11 @@ export const BACKUP_MUTANTS = [
     what: "a damaged newest state limits nothing",
     hunter: "backup-recovery",
     edits: [
-      { file: "src/backup/restoring/choose-limit.ts", from: "return AccessLimit.unknown();", to: "return undefined;" },
+      {
+        file: "src/cli/backup/restoring/choose-limit.ts",
+        from: "return AccessLimit.unknown();",
+        to: "return undefined;",
+      },
     ],
   },
   {
@@ -274,7 +294,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup-recovery",
     edits: [
       {
-        file: "src/backup/restoring/iam-restore.ts",
+        file: "src/cli/backup/restoring/iam-restore.ts",
         from: "(await this.run.sender.haveSameText(saved, other))",
         to: "true",
       },
@@ -286,7 +306,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup-recovery",
     edits: [
       {
-        file: "src/backup/restoring/object-access.ts",
+        file: "src/cli/backup/restoring/object-access.ts",
         from: "stricterAcl(object.acl, aclLimit(version))",
         to: "object.acl",
       },
@@ -298,7 +318,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup-recovery",
     edits: [
       {
-        file: "src/backup/restoring/access-limit.ts",
+        file: "src/cli/backup/restoring/access-limit.ts",
         from: "await this.objects.find(location)",
         to: "null as LaterAcls | null",
       },
@@ -310,7 +330,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup-recovery",
     edits: [
       {
-        file: "src/backup/restoring/object-restore.ts",
+        file: "src/cli/backup/restoring/object-restore.ts",
         from: "acl !== saved.file.acl &&",
         to: "false &&",
       },
@@ -322,7 +342,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup-recovery",
     edits: [
       {
-        file: "src/backup/restoring/iam-rollback.ts",
+        file: "src/cli/backup/restoring/iam-rollback.ts",
         from: "saved.keys.has(name) || !this.keys.has(name)",
         to: "true",
       },
@@ -334,7 +354,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup-recovery",
     edits: [
       {
-        file: "src/backup/restoring/object-access.ts",
+        file: "src/cli/backup/restoring/object-access.ts",
         from: "if (acl === details.acl) return [];",
         to: "if (copy) return [];",
       },

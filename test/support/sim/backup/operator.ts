@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import type { RestoreOptions } from "../../../../src/backup/restore.ts";
+import type { RestoreOptions } from "../../../../src/cli/backup/restore.ts";
 import { hasCode } from "../../../../src/core/errors.ts";
 import type { BackupProcess } from "./backup-process.ts";
 

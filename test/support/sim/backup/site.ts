@@ -1,7 +1,7 @@
 import type { Clock } from "../../../../src/core/async/clock.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
-import { Seals } from "../../../../src/iam/seal.ts";
-import { buildAccess } from "../../../../src/node/access.ts";
+import { Seals } from "../../../../src/model/iam/seal.ts";
+import { buildAccess } from "../../../../src/server/node/access.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import type { NodeRun } from "../node-run.ts";
 import { WALL_START_MS } from "../sim-clock.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { isVersion, type Saved } from "../../../../src/backup/lines.ts";
-import { accessSettingsOf } from "../../../../src/buckets/restrictions.ts";
+import { isVersion, type Saved } from "../../../../src/cli/backup/lines.ts";
 import { messageOf } from "../../../../src/core/errors.ts";
-import { settingsOfPolicy } from "../../../../src/iam/policy/bucket-policy.ts";
+import { accessSettingsOf } from "../../../../src/model/buckets/restrictions.ts";
+import { settingsOfPolicy } from "../../../../src/model/iam/policy/bucket-policy.ts";
 import { allow, forEverybody, policy } from "../../access/policies.ts";
 import type { MeasuredTarget } from "../../backup/memory-target.ts";
 import { BackupProcess } from "./backup-process.ts";

@@ -6,7 +6,7 @@ export const CAPACITY_MUTANTS = [
     hunter: "capacity",
     edits: [
       {
-        file: "src/cluster/cluster-view.ts",
+        file: "src/dht/cluster/cluster-view.ts",
         from: "if (isShortOf(purpose, node.shortage)) return false;",
         to: 'if (purpose !== "rescue") return node.writeable;\n  if (isShortOf(purpose, node.shortage)) return false;',
       },
@@ -21,13 +21,13 @@ export const CAPACITY_MUTANTS = [
     name: "extra-replica-stays",
     what: "a full node keeps the extra replicas that the default of CASK_MAX_REPLICATION tolerates",
     hunter: "capacity",
-    edits: [{ file: "src/cluster/cluster.ts", from: "isFixed || hasRoom ?", to: "true ?" }],
+    edits: [{ file: "src/dht/cluster/cluster.ts", from: "isFixed || hasRoom ?", to: "true ?" }],
   },
   {
     name: "compaction-ignores-room",
     what: "compaction copies a whole segment without checking for room",
     hunter: "capacity",
-    edits: [{ file: "src/storage/segments/compaction.ts", from: "volume ? copyRoomOf(volume) : ", to: "" }],
+    edits: [{ file: "src/dht/storage/segments/compaction.ts", from: "volume ? copyRoomOf(volume) : ", to: "" }],
   },
   {
     name: "metadata-spends-ballast",
@@ -35,12 +35,16 @@ export const CAPACITY_MUTANTS = [
     hunter: "capacity",
     edits: [
       {
-        file: "src/metadata/store/room.ts",
+        file: "src/model/metadata/store/room.ts",
         from: "if (this.mayAllRowsUseBallast) return 0;",
         to: "return 0;",
       },
-      { file: "src/metadata/store/row-space.ts", from: "growthBytes > 0 && afterBytes < growthBytes", to: "false" },
-      { file: "src/metadata/store/writes.ts", from: '{ ballast: "half" }', to: '{ ballast: "all" }' },
+      {
+        file: "src/model/metadata/store/row-space.ts",
+        from: "growthBytes > 0 && afterBytes < growthBytes",
+        to: "false",
+      },
+      { file: "src/model/metadata/store/writes.ts", from: '{ ballast: "half" }', to: '{ ballast: "all" }' },
     ],
   },
   {
@@ -49,7 +53,7 @@ export const CAPACITY_MUTANTS = [
     hunter: "capacity",
     edits: [
       {
-        file: "src/repair/handover.ts",
+        file: "src/dht/repair/handover.ts",
         from: "if (witnesses.length < neededCount) return false;",
         to: "return false;",
       },
@@ -59,13 +63,15 @@ export const CAPACITY_MUTANTS = [
     name: "full-drive-keeps-replicas",
     what: "a drive hands no replica over as its metadata grows",
     hunter: "capacity",
-    edits: [{ file: "src/repair/handover.ts", from: "if (movedBytes >= wantedBytes) break;", to: "break;" }],
+    edits: [{ file: "src/dht/repair/handover.ts", from: "if (movedBytes >= wantedBytes) break;", to: "break;" }],
   },
   {
     name: "stand-in-on-any-machine",
     what: "the share of a full drive goes to the next drive, whichever machine has it",
     hunter: "capacity",
-    edits: [{ file: "src/placement/failure-domains.ts", from: "hasZones && servedZones.has(node.zone)", to: "false" }],
+    edits: [
+      { file: "src/dht/placement/failure-domains.ts", from: "hasZones && servedZones.has(node.zone)", to: "false" },
+    ],
   },
   {
     name: "rescue-counts-drives",
@@ -73,7 +79,7 @@ export const CAPACITY_MUTANTS = [
     hunter: "capacity",
     edits: [
       {
-        file: "src/repair/repair-plan.ts",
+        file: "src/dht/repair/repair-plan.ts",
         from: "domains.size > 1) return walk;",
         to: "places.size > 1) return walk;",
       },
@@ -83,6 +89,8 @@ export const CAPACITY_MUTANTS = [
     name: "admission-counts-drives",
     what: "an upload is tried although all drives with room are on one machine",
     hunter: "capacity",
-    edits: [{ file: "src/blobs/admission.ts", from: "needsTwoZones === true && quorum === undefined", to: "false" }],
+    edits: [
+      { file: "src/dht/blobs/admission.ts", from: "needsTwoZones === true && quorum === undefined", to: "false" },
+    ],
   },
 ] as const;

@@ -1,6 +1,6 @@
 import { KIB, MIB } from "../../../../src/core/limits.ts";
 import type { Random } from "../../../../src/core/random.ts";
-import { Ring } from "../../../../src/placement/ring.ts";
+import { Ring } from "../../../../src/dht/placement/ring.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { ROOT, type SimSettings } from "../node-run.ts";
 import { type Host, SimCluster } from "../sim-cluster.ts";

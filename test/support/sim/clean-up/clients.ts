@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
-import { BlobListing } from "../../../../src/blobs/listing.ts";
 import { CaskError, hasCode } from "../../../../src/core/errors.ts";
 import type { Key } from "../../../../src/core/key.ts";
-import { closeOpened } from "../../../../src/replica/opened.ts";
+import { BlobListing } from "../../../../src/dht/blobs/listing.ts";
+import { closeOpened } from "../../../../src/dht/replica/opened.ts";
 import type { NodeRun } from "../node-run.ts";
 import type { Content } from "./ledger.ts";
 import type { Site } from "./site.ts";

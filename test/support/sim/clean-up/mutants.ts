@@ -1,4 +1,4 @@
-const FOLDER = "src/objects/standalone/clean-up";
+const FOLDER = "src/model/objects/standalone/clean-up";
 
 /** The ways in which a clean-up can delete a blob in use, or leave a collected one. */
 export const CLEAN_UP_MUTANTS = [
@@ -8,7 +8,7 @@ export const CLEAN_UP_MUTANTS = [
     hunter: "clean-up",
     edits: [
       {
-        file: "src/replica/local-peer.ts",
+        file: "src/dht/replica/local-peer.ts",
         from: "this.uses = new RecentUses(options.clock, memorySizes().recentUsesBytes);",
         to: `this.uses = new RecentUses(options.clock, memorySizes().recentUsesBytes);
           if (options.uuid === "n1") this.uses.note = () => undefined;`,
@@ -20,7 +20,11 @@ export const CLEAN_UP_MUTANTS = [
     what: "a node deletes a replica that was uploaded again after the check",
     hunter: "clean-up",
     edits: [
-      { file: "src/replica/local-peer.ts", from: "if (this.uses.mayHaveSince(key, cutoffMs)) return false;", to: "" },
+      {
+        file: "src/dht/replica/local-peer.ts",
+        from: "if (this.uses.mayHaveSince(key, cutoffMs)) return false;",
+        to: "",
+      },
     ],
   },
   {
@@ -34,7 +38,7 @@ export const CLEAN_UP_MUTANTS = [
         to: "return undefined;",
       },
       {
-        file: "src/replica/recent-uses.ts",
+        file: "src/dht/replica/recent-uses.ts",
         from: "if (timeMs < this.sinceMs) return true;",
         to: "timeMs = Math.max(timeMs, this.sinceMs);",
       },
@@ -50,6 +54,6 @@ export const CLEAN_UP_MUTANTS = [
     name: "cache-keeps-collected-blobs",
     what: "a download that overlaps a clean-up leaves the blob in the cache",
     hunter: "clean-up",
-    edits: [{ file: "src/node/blobs.ts", from: "localPeer.knownTombstone(key) === null", to: "true" }],
+    edits: [{ file: "src/server/node/blobs.ts", from: "localPeer.knownTombstone(key) === null", to: "true" }],
   },
 ] as const;

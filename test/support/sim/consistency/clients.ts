@@ -1,5 +1,5 @@
 import type { Random } from "../../../../src/core/random.ts";
-import { etagOf } from "../../../../src/metadata/object-version.ts";
+import { etagOf } from "../../../../src/model/metadata/object-version.ts";
 import { RepeatingClients } from "../names/repeats.ts";
 import { BUCKET, etagOfBytes, listFiles, putFile, type Reply } from "../names/requests.ts";
 import type { NodeRun } from "../node-run.ts";

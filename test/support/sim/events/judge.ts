@@ -1,4 +1,4 @@
-import type { ObjectEvent } from "../../../../src/metadata/store/events/event.ts";
+import type { ObjectEvent } from "../../../../src/model/metadata/store/events/event.ts";
 
 /** A request of a client. Its id is also the name of its access key, so its event names it. */
 export interface Change {

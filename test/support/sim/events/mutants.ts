@@ -1,8 +1,8 @@
 type Edit = readonly [file: string, from: string, to: string];
 
-const PAGES = "metadata/store/events/pages.ts";
-const PURGING = "metadata/store/events/purging.ts";
-const QUEUES = "metadata/store/events/queues.ts";
+const PAGES = "model/metadata/store/events/pages.ts";
+const PURGING = "model/metadata/store/events/purging.ts";
+const QUEUES = "model/metadata/store/events/queues.ts";
 
 /** The rules of decision 113, each with what happens without it, and the edits that take it out. */
 const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[]]> = [
@@ -10,7 +10,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "only-stamps",
     "a row that gets tags is an event again",
     [
-      "metadata/store/changes.ts",
+      "model/metadata/store/changes.ts",
       "withAttributes(row, attributes, db.nowMs,",
       'withAttributes(row, { ...attributes, born: newStamp(db, "any") }, db.nowMs,',
     ],
@@ -31,12 +31,12 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "proposal-has-stamps",
     "each decider stamps the rows that it chooses",
     [
-      "metadata/store/decisions.ts",
+      "model/metadata/store/decisions.ts",
       "import { publishedDetails,",
       'import { columnsOf } from "./checksum.ts"; import { updatedDetails, publishedDetails,',
     ],
     [
-      "metadata/store/decisions.ts",
+      "model/metadata/store/decisions.ts",
       "of rows) publishOrdered(db, row);",
       "of rows) publishOrdered(db, { ...row, details: updatedDetails(columnsOf(row), { born: newStamp(db, row.bucket) }) });",
     ],
@@ -44,23 +44,23 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "page-awaits-proposal",
     "a cursor passes the stamps of an open proposal",
-    ["notifications/reader.ts", "slot !== null &&", "false &&"],
+    ["model/notifications/reader.ts", "slot !== null &&", "false &&"],
   ],
   [
     "born-breaks-ties",
     "two nodes that publish one row each keep their stamp",
-    ["metadata/store/merge-rule.ts", "compareTexts(a.publicationStamp, b.publicationStamp)", "0"],
+    ["model/metadata/store/merge-rule.ts", "compareTexts(a.publicationStamp, b.publicationStamp)", "0"],
   ],
   [
     "ended-breaks-ties",
     "two nodes that expire one row each keep their stamp",
-    ["metadata/store/merge-rule.ts", "compareTexts(a.endingStamp, b.endingStamp)", "0"],
+    ["model/metadata/store/merge-rule.ts", "compareTexts(a.endingStamp, b.endingStamp)", "0"],
   ],
   [
     "own-copy-stamped",
     "a node ends its copy of a destroyed version without the stamp",
     [
-      "metadata/store/versions/amendments.ts",
+      "model/metadata/store/versions/amendments.ts",
       '"destroyed", { ending }',
       '"destroyed", { ending: { atMs: ending.atMs, clockReadingsMs: ending.clockReadingsMs } }',
     ],
@@ -74,24 +74,24 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "pages-settled",
     "an event is sent while only one disk has its change",
-    ["notifications/reader.ts", "{ what, scope }", "{ what }"],
+    ["model/notifications/reader.ts", "{ what, scope }", "{ what }"],
   ],
   [
     "page-ends-at-settled",
     "a row that can't be settled holds up all earlier events",
-    ["notifications/reader.ts", "if (!settled) throw error;", "throw error;"],
+    ["model/notifications/reader.ts", "if (!settled) throw error;", "throw error;"],
   ],
   [
     "cursor-after-delivery",
     "a cursor is saved before its events are accepted",
-    ["notifications/delivery.ts", "doneCount === events.length", "true"],
+    ["model/notifications/delivery.ts", "doneCount === events.length", "true"],
   ],
   [
     "sender-replaced",
     "no node goes on for a dead sender",
-    ["cluster/succession.ts", "if (holder === self) return true;", 'if (holder !== "") return holder === self;'],
+    ["dht/cluster/succession.ts", "if (holder === self) return true;", 'if (holder !== "") return holder === self;'],
   ],
-  ["one-sender", "all nodes send", ["cluster/succession.ts", "if (holder === self) return true;", "return true;"]],
+  ["one-sender", "all nodes send", ["dht/cluster/succession.ts", "if (holder === self) return true;", "return true;"]],
   [
     "rule-keeps-cursor",
     "a rule that is written again loses its backlog",
@@ -105,22 +105,22 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "removed-rule-ends",
     "a removed rule gets later events",
-    ["notifications/delivery.ts", "(!until || hasStamp(until, event.stamp))", "true"],
+    ["model/notifications/delivery.ts", "(!until || hasStamp(until, event.stamp))", "true"],
   ],
   [
     "sequencer-by-time",
     "the sequencer follows the order of rows",
-    ["metadata/store/events/event.ts", "idAt(publishedMs)", "idAt(publication.order.baseMs)"],
+    ["model/metadata/store/events/event.ts", "idAt(publishedMs)", "idAt(publication.order.baseMs)"],
   ],
   [
     "replacing-is-silent",
     "a replaced file is reported as deleted",
-    ["metadata/store/rows.ts", "replaced: { isDated: false }", "replaced: { isDated: true }"],
+    ["model/metadata/store/rows.ts", "replaced: { isDated: false }", "replaced: { isDated: true }"],
   ],
   [
     "marker-ends-silently",
     "the end of a delete marker is reported",
-    ["metadata/store/rows.ts", "obsolete: { isDated: false }", "obsolete: { isDated: true }"],
+    ["model/metadata/store/rows.ts", "obsolete: { isDated: false }", "obsolete: { isDated: true }"],
   ],
 ];
 

@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
-import { Webhooks } from "../../../../src/notifications/webhooks.ts";
+import { Webhooks } from "../../../../src/model/notifications/webhooks.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import { BUCKET, type Host, World, type WorldOptions } from "../protocol/world.ts";
 import { Breach, type Change, Judge, type Setting } from "./judge.ts";

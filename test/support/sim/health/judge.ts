@@ -1,6 +1,6 @@
-import { assessHealth, type Health } from "../../../../src/serving/status/health/health.ts";
-import { healthCheck } from "../../../../src/serving/status/health-check.ts";
-import { takeConclusiveSnapshot, takeSnapshot } from "../../../../src/serving/status/snapshot.ts";
+import { assessHealth, type Health } from "../../../../src/api/status/health/health.ts";
+import { healthCheck } from "../../../../src/api/status/health-check.ts";
+import { takeConclusiveSnapshot, takeSnapshot } from "../../../../src/api/status/snapshot.ts";
 import type { NodeRun } from "../node-run.ts";
 import type { Host } from "../sim-cluster.ts";
 import type { Clients, Upload } from "./clients.ts";

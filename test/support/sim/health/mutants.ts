@@ -1,6 +1,6 @@
-const HIDE_DELETIONS = { file: "src/replica/local-peer.ts", from: "...(deleted && { deleted }),", to: "" };
+const HIDE_DELETIONS = { file: "src/dht/replica/local-peer.ts", from: "...(deleted && { deleted }),", to: "" };
 const REFUSE_REVIVED = {
-  file: "src/metadata/store/revived-blobs.ts",
+  file: "src/model/metadata/store/revived-blobs.ts",
   from: "if (!row || !isIntact(row)) return;",
   to: "if (row || !row) return;",
 };
@@ -13,7 +13,7 @@ export const HEALTH_MUTANTS = [
     hunter: "health",
     edits: [
       {
-        file: "src/serving/status/coverage.ts",
+        file: "src/api/status/coverage.ts",
         from: "watermarkMs <= cutoff.atMs && (mayHaveGaps || cutoff.needsComparison)",
         to: "false",
       },
@@ -25,7 +25,7 @@ export const HEALTH_MUTANTS = [
     hunter: "health",
     edits: [
       {
-        file: "src/serving/status/coverage.ts",
+        file: "src/api/status/coverage.ts",
         from: "if (!cutoff.needsComparison) return undefined;",
         to: "return undefined;",
       },
@@ -35,46 +35,52 @@ export const HEALTH_MUTANTS = [
     name: "wait-trusts-old-audit",
     what: "cask wait rests on an audit from before the question",
     hunter: "health",
-    edits: [{ file: "src/serving/status/coverage.ts", from: "cleanMs > cutoff.atMs", to: "Number.isFinite(cleanMs)" }],
+    edits: [{ file: "src/api/status/coverage.ts", from: "cleanMs > cutoff.atMs", to: "Number.isFinite(cleanMs)" }],
   },
   {
     name: "wait-compares-before-audit",
     what: "cask wait rests on a comparison from before the audit found its losses",
     hunter: "health",
-    edits: [{ file: "src/serving/status/coverage.ts", from: "missesUploads || missesLosses", to: "missesUploads" }],
+    edits: [{ file: "src/api/status/coverage.ts", from: "missesUploads || missesLosses", to: "missesUploads" }],
   },
   {
     name: "audit-skips-segments",
     what: "an audit lists the files of a disk, and trusts the index of its segments",
     hunter: "health",
-    edits: [{ file: "src/repair/anti-entropy.ts", from: "segments: this.options.segments,", to: "segments: null," }],
+    edits: [
+      { file: "src/dht/repair/anti-entropy.ts", from: "segments: this.options.segments,", to: "segments: null," },
+    ],
   },
   {
     name: "spot-check-discards",
     what: "a resting scrub reads a replica without verifying it",
     hunter: "health",
     edits: [
-      { file: "src/repair/spot-check.ts", from: "!body.isVerified && body.sizeBytes <= HASHED_MAX_BYTES", to: "false" },
-      { file: "src/repair/spot-check.ts", from: 'body.isVerified ? "sound" : "unverified"', to: '"sound"' },
+      {
+        file: "src/dht/repair/spot-check.ts",
+        from: "!body.isVerified && body.sizeBytes <= HASHED_MAX_BYTES",
+        to: "false",
+      },
+      { file: "src/dht/repair/spot-check.ts", from: 'body.isVerified ? "sound" : "unverified"', to: '"sound"' },
     ],
   },
   {
     name: "damage-leaves-scrub-resting",
     what: "a node quarantines the damaged replicas that it comes across, and rests on",
     hunter: "health",
-    edits: [{ file: "src/repair/scrub.ts", from: "!this.options.schedule.isDisk || isInPass", to: "true" }],
+    edits: [{ file: "src/dht/repair/scrub.ts", from: "!this.options.schedule.isDisk || isInPass", to: "true" }],
   },
   {
     name: "vanished-in-silence",
     what: "replicas that something else has deleted are replaced without a notice",
     hunter: "health",
-    edits: [{ file: "src/repair/anti-entropy.ts", from: "vanished: this.audit.status(),", to: "vanished: null," }],
+    edits: [{ file: "src/dht/repair/anti-entropy.ts", from: "vanished: this.audit.status(),", to: "vanished: null," }],
   },
   {
     name: "late-replicas-unnoticed",
     what: "the status is healthy while the last replica of an upload is still being sent",
     hunter: "health",
-    edits: [{ file: "src/repair/replica-gaps.ts", from: "if (domainsCount >= wanted) return;", to: "return;" }],
+    edits: [{ file: "src/dht/repair/replica-gaps.ts", from: "if (domainsCount >= wanted) return;", to: "return;" }],
   },
   {
     name: "missed-once-is-present",
@@ -82,7 +88,7 @@ export const HEALTH_MUTANTS = [
     hunter: "health",
     edits: [
       {
-        file: "src/repair/replication-watermark.ts",
+        file: "src/dht/repair/replication-watermark.ts",
         from: "untilMs = Math.min(untilMs, sinceMs);",
         to: "if (before.has(key)) untilMs = Math.min(untilMs, sinceMs);",
       },
@@ -94,7 +100,7 @@ export const HEALTH_MUTANTS = [
     hunter: "health",
     edits: [
       {
-        file: "src/serving/status/health/health.ts",
+        file: "src/api/status/health/health.ts",
         from: "isFullyReplicated: recovering.length === 0 &&",
         to: "isFullyReplicated: true ||",
       },
@@ -104,15 +110,13 @@ export const HEALTH_MUTANTS = [
     name: "stop-ignores-gaps",
     what: "a machine may stop although the latest uploads are only on it",
     hunter: "health",
-    edits: [
-      { file: "src/serving/status/impact.ts", from: "node.isCaughtUp && !node.mayHaveGaps", to: "node.isCaughtUp" },
-    ],
+    edits: [{ file: "src/api/status/impact.ts", from: "node.isCaughtUp && !node.mayHaveGaps", to: "node.isCaughtUp" }],
   },
   {
     name: "blobs-in-two-zones",
     what: "a majority quorum is taken to put blobs stored by hash on two machines",
     hunter: "health",
-    edits: [{ file: "src/serving/status/coverage.ts", from: "watermarkMs <= oneDomainGapMs", to: "false" }],
+    edits: [{ file: "src/api/status/coverage.ts", from: "watermarkMs <= oneDomainGapMs", to: "false" }],
   },
   {
     name: "wait-needs-silence",
@@ -120,7 +124,7 @@ export const HEALTH_MUTANTS = [
     hunter: "health",
     edits: [
       {
-        file: "src/serving/status/coverage.ts",
+        file: "src/api/status/coverage.ts",
         from: "watermarkMs <= cutoff.atMs && (mayHaveGaps || cutoff.needsComparison)",
         to: "mayHaveGaps",
       },
@@ -132,7 +136,7 @@ export const HEALTH_MUTANTS = [
     hunter: "health",
     edits: [
       {
-        file: "src/serving/status/impact.ts",
+        file: "src/api/status/impact.ts",
         from: 'isForecast ? backlog === undefined : backlog !== "present"',
         to: "true",
       },
@@ -150,14 +154,17 @@ export const HEALTH_MUTANTS = [
     hunter: "health",
     edits: [
       HIDE_DELETIONS,
-      { file: "src/serving/status/health/node-notices.ts", from: "if (reconcile.missingCopies)", to: "if (false)" },
+      { file: "src/api/status/health/node-notices.ts", from: "if (reconcile.missingCopies)", to: "if (false)" },
     ],
   },
   {
     name: "collected-is-final",
     what: "a holder believes that its peers need no replica of a revived object, and they refuse it",
     hunter: "health",
-    edits: [REFUSE_REVIVED, { file: "src/repair/ask-nodes.ts", from: "if (!mayBeInUse) continue;", to: "continue;" }],
+    edits: [
+      REFUSE_REVIVED,
+      { file: "src/dht/repair/ask-nodes.ts", from: "if (!mayBeInUse) continue;", to: "continue;" },
+    ],
   },
   {
     name: "revived-is-refused",

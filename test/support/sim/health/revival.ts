@@ -1,6 +1,6 @@
 import { DAY_MS } from "../../../../src/core/limits.ts";
-import { sourceOfBytes } from "../../../../src/peer/peer.ts";
-import { readVerified } from "../../../../src/replica/verify.ts";
+import { sourceOfBytes } from "../../../../src/dht/peer/peer.ts";
+import { readVerified } from "../../../../src/dht/replica/verify.ts";
 import { BUCKET } from "../names/requests.ts";
 import type { NodeRun } from "../node-run.ts";
 import { isGood } from "../oracle.ts";

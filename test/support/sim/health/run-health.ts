@@ -1,4 +1,4 @@
-import { notReadyBecause } from "../../../../src/serving/status/readiness.ts";
+import { notReadyBecause } from "../../../../src/api/status/readiness.ts";
 import { BUCKET } from "../names/requests.ts";
 import type { NodeRun } from "../node-run.ts";
 import type { Host } from "../sim-cluster.ts";

@@ -1,7 +1,7 @@
-import { baseContext, type Parts, statusContext } from "../../../../src/node/contexts.ts";
-import { buildLossSearches } from "../../../../src/node/loss-searches.ts";
-import type { NodeParts } from "../../../../src/node/parts.ts";
-import type { StatusContext } from "../../../../src/serving/context.ts";
+import type { StatusContext } from "../../../../src/api/serving/context.ts";
+import { baseContext, type Parts, statusContext } from "../../../../src/server/node/contexts.ts";
+import { buildLossSearches } from "../../../../src/server/node/loss-searches.ts";
+import type { NodeParts } from "../../../../src/server/node/parts.ts";
 
 /** The sources of a simulated node's status. It has no access keys, webhooks or backups, and counts no blobs. */
 export function statusContextOf(built: NodeParts): StatusContext {

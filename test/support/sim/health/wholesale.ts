@@ -1,5 +1,5 @@
-import { assessHealth } from "../../../../src/serving/status/health/health.ts";
-import { takeConclusiveSnapshot, takeSnapshot } from "../../../../src/serving/status/snapshot.ts";
+import { assessHealth } from "../../../../src/api/status/health/health.ts";
+import { takeConclusiveSnapshot, takeSnapshot } from "../../../../src/api/status/snapshot.ts";
 import { BlobSite } from "../costs/blob-site.ts";
 import type { SimBucket } from "../costs/bucket.ts";
 import type { NodeRun } from "../node-run.ts";

@@ -5,8 +5,12 @@ export const LAGGING_MUTANTS = [
     what: "a private object becomes public when it is overwritten through a node that is behind",
     hunter: "lagging",
     edits: [
-      { file: "src/objects/uploads.ts", from: "if (initial.acl === guessed.acl && ", to: "if (" },
-      { file: "src/metadata/store/versions/inheritance.ts", from: "if (!MAY_BE_CONCERNED.test(details)) ", to: "" },
+      { file: "src/model/objects/uploads.ts", from: "if (initial.acl === guessed.acl && ", to: "if (" },
+      {
+        file: "src/model/metadata/store/versions/inheritance.ts",
+        from: "if (!MAY_BE_CONCERNED.test(details)) ",
+        to: "",
+      },
     ],
   },
   {
@@ -14,7 +18,11 @@ export const LAGGING_MUTANTS = [
     what: "public downloads get 503 while a node stores the rows of a batch delete in another bucket",
     hunter: "lagging",
     edits: [
-      { file: "src/buckets/bucket-statements.ts", from: " || (bucket !== null && this.isConfirmed(bucket))", to: "" },
+      {
+        file: "src/model/buckets/bucket-statements.ts",
+        from: " || (bucket !== null && this.isConfirmed(bucket))",
+        to: "",
+      },
     ],
   },
 ] as const;

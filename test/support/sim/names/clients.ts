@@ -1,5 +1,5 @@
 import type { Random } from "../../../../src/core/random.ts";
-import { readFooter } from "../../../../src/replica/footer.ts";
+import { readFooter } from "../../../../src/dht/replica/footer.ts";
 import type { NodeRun } from "../node-run.ts";
 import type { KnownBlob } from "../oracle.ts";
 import type { SimCluster } from "../sim-cluster.ts";

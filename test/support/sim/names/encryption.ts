@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
 import { messageOf } from "../../../../src/core/errors.ts";
-import { readFooter } from "../../../../src/replica/footer.ts";
-import { bytesOf, copiesOf } from "../../../../src/replica/opened.ts";
+import { readFooter } from "../../../../src/dht/replica/footer.ts";
+import { bytesOf, copiesOf } from "../../../../src/dht/replica/opened.ts";
 import type { NodeRun } from "../node-run.ts";
 import type { Host, SimCluster } from "../sim-cluster.ts";
 

@@ -1,10 +1,10 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
+import type { S3Exchange } from "../../../../src/api/s3/context.ts";
+import { asS3Error, S3Error } from "../../../../src/api/s3/errors.ts";
+import { completeUpload } from "../../../../src/api/s3/multipart/complete-upload.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
-import { etagOf } from "../../../../src/metadata/object-version.ts";
-import type { S3Exchange } from "../../../../src/s3/context.ts";
-import { asS3Error, S3Error } from "../../../../src/s3/errors.ts";
-import { completeUpload } from "../../../../src/s3/multipart/complete-upload.ts";
+import { etagOf } from "../../../../src/model/metadata/object-version.ts";
 import type { NodeRun } from "../node-run.ts";
 
 export const BUCKET = "docs";

@@ -1,11 +1,16 @@
 import { Readable } from "node:stream";
-import { savedVersionOf } from "../../../../src/backup/restoring/listed-objects.ts";
+import { savedVersionOf } from "../../../../src/cli/backup/restoring/listed-objects.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
-import { etagOf, isDeleteMarker } from "../../../../src/metadata/object-version.ts";
-import { storedFormOf } from "../../../../src/metadata/store/codec.ts";
-import type { SavedVersion } from "../../../../src/metadata/store/lists.ts";
-import { stemOf } from "../../../../src/metadata/store/order.ts";
-import { type RestoreOptions, restoreMarker, restoreObject, restoreVersion } from "../../../../src/objects/restore.ts";
+import { etagOf, isDeleteMarker } from "../../../../src/model/metadata/object-version.ts";
+import { storedFormOf } from "../../../../src/model/metadata/store/codec.ts";
+import type { SavedVersion } from "../../../../src/model/metadata/store/lists.ts";
+import { stemOf } from "../../../../src/model/metadata/store/order.ts";
+import {
+  type RestoreOptions,
+  restoreMarker,
+  restoreObject,
+  restoreVersion,
+} from "../../../../src/model/objects/restore.ts";
 import { versionsIn } from "../../metadata/listed-versions.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";

@@ -4,9 +4,9 @@ import {
   etagOf,
   isDeleteMarker,
   type ObjectVersion,
-} from "../../../../src/metadata/object-version.ts";
-import { storedFormOf } from "../../../../src/metadata/store/codec.ts";
-import type { NewObject } from "../../../../src/objects/new-object.ts";
+} from "../../../../src/model/metadata/object-version.ts";
+import { storedFormOf } from "../../../../src/model/metadata/store/codec.ts";
+import type { NewObject } from "../../../../src/model/objects/new-object.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { type Machines, timeOf } from "./machines.ts";

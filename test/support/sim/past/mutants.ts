@@ -5,18 +5,22 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "end-travels",
     "a node dates the end of a row by when it learns of it",
-    ["metadata/store/merge.ts", 'outcome.state === "gone" ? theirs.goneMs : undefined', "undefined"],
+    ["model/metadata/store/merge.ts", 'outcome.state === "gone" ? theirs.goneMs : undefined', "undefined"],
   ],
   [
     "horizon-shared",
     "a node removes bytes without raising the horizon",
-    ["metadata/store/versions/horizons.ts", "if (bucket !== SYSTEM_BUCKET) raise(db, HORIZON + bucket, endedMs);", ""],
+    [
+      "model/metadata/store/versions/horizons.ts",
+      "if (bucket !== SYSTEM_BUCKET) raise(db, HORIZON + bucket, endedMs);",
+      "",
+    ],
   ],
   [
     "longest-keep",
     "a node removes bytes by its own CASK_FILES_KEEP",
     [
-      "objects/gc/garbage-collector.ts",
+      "model/objects/gc/garbage-collector.ts",
       "Math.max(this.options.keepMs, replicator.othersKeepMs)",
       "this.options.keepMs",
     ],
@@ -24,69 +28,81 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "birth",
     "a new cluster claims to know the time before it began",
-    ["metadata/store/versions/horizons.ts", "Math.max(bornMs(db, nowMs), purgedMs", "Math.max(purgedMs"],
+    ["model/metadata/store/versions/horizons.ts", "Math.max(bornMs(db, nowMs), purgedMs", "Math.max(purgedMs"],
   ],
   [
     "time-apart-from-order",
     "the order of a row counts as its time",
-    ["metadata/store/codec.ts", "stored.timesMs ?? [atMs]", "[atMs]"],
+    ["model/metadata/store/codec.ts", "stored.timesMs ?? [atMs]", "[atMs]"],
   ],
   [
     "clocks-agree",
     "purges, rollbacks and default retentions go on while clocks disagree",
-    ["metadata/store/cluster-clock.ts", "if (this.disagreeingMs() === undefined) return;", "if (this.own) return;"],
+    [
+      "model/metadata/store/cluster-clock.ts",
+      "if (this.disagreeingMs() === undefined) return;",
+      "if (this.own) return;",
+    ],
   ],
   [
     "restored-wins",
     "a restored row loses against the record of its former end",
-    ["metadata/store/merge-rule.ts", "compareTexts(a.nonce, b.nonce) ||", ""],
+    ["model/metadata/store/merge-rule.ts", "compareTexts(a.nonce, b.nonce) ||", ""],
   ],
   [
     "old-copy-noticed",
     "a node that receives a change of its own which it lacks stays complete",
-    ["metadata/store/apply-answer.ts", "seen)) markIncomplete(db);", "seen)) db.owner.trim();"],
+    ["model/metadata/store/apply-answer.ts", "seen)) markIncomplete(db);", "seen)) db.owner.trim();"],
   ],
   [
     "trace-left",
     "a node that only stores the changes of others makes none of its own",
-    ["metadata/replication/rounds.ts", "    this.leaveTrace();\n", ""],
+    ["model/metadata/replication/rounds.ts", "    this.leaveTrace();\n", ""],
   ],
   [
     "ask-after-start",
     "with a quorum of all members, an old copy answers before it has asked any node",
-    ["metadata/replication/freshness.ts", "return !this.awaitsFirstAnswers && ", "return "],
+    ["model/metadata/replication/freshness.ts", "return !this.awaitsFirstAnswers && ", "return "],
   ],
   [
     "keep-by-certain-time",
     "a new period for keeping is dated by a clock that is ahead",
-    ["objects/versions/history.ts", ", this.options.metastore.clock.certainMs() ?? undefined)", ")"],
+    ["model/objects/versions/history.ts", ", this.options.metastore.clock.certainMs() ?? undefined)", ")"],
   ],
   [
     "expiry-needs-quorum",
     "files expire while the quorum does not respond",
-    ["objects/gc/garbage-collector.ts", "(await replicator.canSettle()) ?", "replicator ?"],
+    ["model/objects/gc/garbage-collector.ts", "(await replicator.canSettle()) ?", "replicator ?"],
   ],
   [
     "rules-need-quorum",
     "lifecycle rules write delete markers while the quorum does not respond",
-    ["objects/versions/lifecycle.ts", " || !(await replicator.canSettle())", ""],
+    ["model/objects/versions/lifecycle.ts", " || !(await replicator.canSettle())", ""],
   ],
   [
     "hold-refuses",
     "a version under a legal hold can be destroyed",
-    ["metadata/store/versions/locks.ts", 'change.kind === "destroy" && legalHold', "legalHold === null"],
+    ["model/metadata/store/versions/locks.ts", 'change.kind === "destroy" && legalHold', "legalHold === null"],
   ],
   [
     "compliance-refuses",
     "a retention in the mode COMPLIANCE can be bypassed",
-    ["metadata/store/versions/locks.ts", 'retention.mode === "GOVERNANCE" && change.mayBypass', "change.mayBypass"],
+    [
+      "model/metadata/store/versions/locks.ts",
+      'retention.mode === "GOVERNANCE" && change.mayBypass',
+      "change.mayBypass",
+    ],
   ],
   [
     "lock-outlasts-upload",
     "an upload ends the locked version that it replaces",
-    ["metadata/store/rows.ts", 'if (reason !== "destroyed" && isProtected(detailsOf(row.details))) return false;', ""],
     [
-      "metadata/store/changes.ts",
+      "model/metadata/store/rows.ts",
+      'if (reason !== "destroyed" && isProtected(detailsOf(row.details))) return false;',
+      "",
+    ],
+    [
+      "model/metadata/store/changes.ts",
       "earlier.length > 0 && !fixed.isVersioned",
       "earlier.length > 0 && (!fixed.isVersioned || fixed.retention)",
     ],
@@ -99,5 +115,5 @@ export const PAST_MUTANTS = RULES.map(([name, what, ...edits]) => ({
   edits: edits.map(([file, from, to]) => ({ file: `src/${file}`, from, to })),
   hunter: "past" as const,
   // None of the first 300 seeds reveals this one.
-  ...(name === "keep-by-certain-time" && { test: "test/objects/versions/history.test.ts" }),
+  ...(name === "keep-by-certain-time" && { test: "test/model/objects/versions/history.test.ts" }),
 }));

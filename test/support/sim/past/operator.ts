@@ -1,6 +1,6 @@
-import type { BucketSettings } from "../../../../src/buckets/settings.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
-import { LifecycleWorker } from "../../../../src/objects/versions/lifecycle.ts";
+import type { BucketSettings } from "../../../../src/model/buckets/settings.ts";
+import { LifecycleWorker } from "../../../../src/model/objects/versions/lifecycle.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { ALL } from "./judge.ts";

@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { etagOf } from "../../../../src/metadata/object-version.ts";
-import type { ChangedObject } from "../../../../src/metadata/store/versions/point-in-time.ts";
+import { etagOf } from "../../../../src/model/metadata/object-version.ts";
+import type { ChangedObject } from "../../../../src/model/metadata/store/versions/point-in-time.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import type { Clients } from "./clients.ts";

@@ -1,4 +1,4 @@
-import { ROUND_EVERY_MS } from "../../../../src/metadata/replication/rounds.ts";
+import { ROUND_EVERY_MS } from "../../../../src/model/metadata/replication/rounds.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { type Backup, backUp, restore } from "./backups.ts";

@@ -1,7 +1,7 @@
 /** Watches each transaction of a node for the rules about backlogs. */
 import { isDeepStrictEqual } from "node:util";
 import { hasCode } from "../../../../src/core/errors.ts";
-import type { MetadataTable } from "../../../../src/metadata/store/table.ts";
+import type { MetadataTable } from "../../../../src/model/metadata/store/table.ts";
 import type { NamesNode } from "./names-node.ts";
 import type { World } from "./world.ts";
 

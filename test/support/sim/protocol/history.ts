@@ -1,7 +1,7 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { lockOf, type ObjectVersion } from "../../../../src/metadata/object-version.ts";
-import type { ListedVersion } from "../../../../src/metadata/store/versions/versions.ts";
-import { LifecycleWorker } from "../../../../src/objects/versions/lifecycle.ts";
+import { lockOf, type ObjectVersion } from "../../../../src/model/metadata/object-version.ts";
+import type { ListedVersion } from "../../../../src/model/metadata/store/versions/versions.ts";
+import { LifecycleWorker } from "../../../../src/model/objects/versions/lifecycle.ts";
 import type { NamesNode } from "./names-node.ts";
 import { Schedule } from "./schedules.ts";
 import type { Host, Sent } from "./world.ts";

@@ -1,5 +1,5 @@
-import { openTable } from "../../../../src/metadata/store/table.ts";
-import type { ChangesPart } from "../../../../src/peer/replication-protocol.ts";
+import type { ChangesPart } from "../../../../src/dht/peer/replication-protocol.ts";
+import { openTable } from "../../../../src/model/metadata/store/table.ts";
 import type { Script } from "./stage.ts";
 
 /** Schedules in which series are retired. */

@@ -1,10 +1,10 @@
 import type { IncomingMessage } from "node:http";
-import { pathOf, ROUTES, routeAt } from "../../../../src/protocol/routes.ts";
-import { COMMANDS } from "../../../../src/s3/admin/commands.ts";
-import { operationOf } from "../../../../src/s3/dispatch.ts";
-import { OPERATIONS as S3_OPERATIONS } from "../../../../src/s3/operations.ts";
-import { isForm } from "../../../../src/s3/post-object.ts";
-import { parseRequest } from "../../../../src/s3/request.ts";
+import { COMMANDS } from "../../../../src/api/s3/admin/commands.ts";
+import { operationOf } from "../../../../src/api/s3/dispatch.ts";
+import { OPERATIONS as S3_OPERATIONS } from "../../../../src/api/s3/operations.ts";
+import { isForm } from "../../../../src/api/s3/post-object.ts";
+import { parseRequest } from "../../../../src/api/s3/request.ts";
+import { pathOf, ROUTES, routeAt } from "../../../../src/api/schemas/routes.ts";
 import type { Request } from "../lagging/endpoint.ts";
 import { WALL_START_MS } from "../sim-clock.ts";
 import { Fixture } from "./fixture.ts";

@@ -9,7 +9,7 @@ export const RACE_MUTANTS = [
     options: ["--pair", "CopyObject:onto-itself+PutObject,CopyObject:onto-itself+DeleteObject"],
     edits: [
       {
-        file: "src/s3/copy-object.ts",
+        file: "src/api/s3/copy-object.ts",
         from: "const edits = isOfCurrent && !onlyAdds(exchange, described) ? source : undefined;",
         to: "const edits = undefined;",
       },
@@ -22,7 +22,7 @@ export const RACE_MUTANTS = [
     options: ["--pair", "PutObject+PutObjectAcl:private"],
     edits: [
       {
-        file: "src/metadata/store/versions/inheritance.ts",
+        file: "src/model/metadata/store/versions/inheritance.ts",
         from: "if (!MAY_BE_CONCERNED.test(details)) return;",
         to: "return;",
       },
@@ -34,8 +34,12 @@ export const RACE_MUTANTS = [
     hunter: "races",
     options: ["--pair", "PutObject+DeleteBucket"],
     edits: [
-      { file: "src/buckets/bucket-deletion.ts", from: "await metastore.records.put(FENCES, fenceKey, {});", to: "" },
-      { file: "src/buckets/bucket-deletion.ts", from: "await replicator.exchangeWithRunning();", to: "" },
+      {
+        file: "src/model/buckets/bucket-deletion.ts",
+        from: "await metastore.records.put(FENCES, fenceKey, {});",
+        to: "",
+      },
+      { file: "src/model/buckets/bucket-deletion.ts", from: "await replicator.exchangeWithRunning();", to: "" },
     ],
   },
   {
@@ -43,14 +47,16 @@ export const RACE_MUTANTS = [
     what: "an upload that begins after a bucket's deletion, but before its node has heard of that, succeeds too",
     hunter: "races",
     options: ["--pair", "DeleteBucket+PutObject", "--state", "empty/deny", "--crashes", "no", "--races", "30"],
-    edits: [{ file: "src/metadata/store/bucket-fence.ts", from: " || hasMissedDeletion(deletions, upload)", to: "" }],
+    edits: [
+      { file: "src/model/metadata/store/bucket-fence.ts", from: " || hasMissedDeletion(deletions, upload)", to: "" },
+    ],
   },
   {
     name: "late-deletion-drops-restrictions",
     what: "a node that has crashed in DeleteBucket returns, and the bucket keeps its objects but loses its Deny and its lock",
     hunter: "races",
     options: ["--pair", "DeleteBucket+PutObject", "--state", "empty/deny", "--crashes", "yes"],
-    edits: [{ file: "src/metadata/store/changes.ts", from: "if (mark) putRecord(db, mark);", to: "" }],
+    edits: [{ file: "src/model/metadata/store/changes.ts", from: "if (mark) putRecord(db, mark);", to: "" }],
   },
   {
     name: "late-publication-is-inherited",
@@ -61,14 +67,14 @@ export const RACE_MUTANTS = [
       ...["--follow-ups", "PutObject,PutObjectAcl:private", "--crashes", "yes"],
     ],
     edits: [
-      { file: "src/objects/attribute-changes.ts", from: 'attributes.acl !== "private" && ', to: "" },
+      { file: "src/model/objects/attribute-changes.ts", from: 'attributes.acl !== "private" && ', to: "" },
       {
-        file: "src/metadata/store/versions/inheritance.ts",
+        file: "src/model/metadata/store/versions/inheritance.ts",
         from: "return madePrivateMs(details, attributeTimesMs);",
         to: "return changedAsCurrentMs(version, attribute) ?? 0;",
       },
       {
-        file: "src/metadata/store/versions/inheritance.ts",
+        file: "src/model/metadata/store/versions/inheritance.ts",
         from: '"acl" ? "private" :',
         to: '"acl" ? inheritedAcl(source.details) :',
       },
@@ -82,7 +88,7 @@ export const RACE_MUTANTS = [
       ...["--pair", "PutObjectAcl:public-read+PutObjectAcl:private", "--state", "unversioned/public/private"],
       ...["--crashes", "yes"],
     ],
-    edits: [{ file: "src/objects/attribute-changes.ts", from: 'attributes.acl !== "private" && ', to: "" }],
+    edits: [{ file: "src/model/objects/attribute-changes.ts", from: 'attributes.acl !== "private" && ', to: "" }],
   },
   {
     name: "change-by-id-hides-private",
@@ -94,7 +100,7 @@ export const RACE_MUTANTS = [
     ],
     edits: [
       {
-        file: "src/metadata/store/versions/inheritance.ts",
+        file: "src/model/metadata/store/versions/inheritance.ts",
         from: "return madePrivateMs(details, attributeTimesMs);",
         to: 'return details.acl === "private" ? (changedAsCurrentMs(version, attribute) ?? 0) : 0;',
       },
@@ -108,14 +114,14 @@ export const RACE_MUTANTS = [
       ...["--pair", "PutObjectAcl:private+PutObject", "--state", "versioned/public/plain"],
       ...["--follow-ups", "PutObjectAcl:version-public-read", "--crashes", "no"],
     ],
-    edits: [{ file: "src/metadata/store/details-updates.ts", from: "isHidden && ", to: "false && " }],
+    edits: [{ file: "src/model/metadata/store/details-updates.ts", from: "isHidden && ", to: "false && " }],
   },
   {
     name: "setting-outlives-deletion",
     what: "an empty bucket gets a policy before a crashed node brings its deletion, and keeps that policy but not its lock",
     hunter: "races",
     options: ["--pair", "DeleteBucket+PutBucketPolicy", "--state", "empty/locked", "--crashes", "yes"],
-    edits: [{ file: "src/buckets/buckets.ts", from: "if (canOutliveDeletion)", to: "if (false)" }],
+    edits: [{ file: "src/model/buckets/buckets.ts", from: "if (canOutliveDeletion)", to: "if (false)" }],
   },
   {
     name: "key-created-twice",
@@ -124,7 +130,7 @@ export const RACE_MUTANTS = [
     options: ["--pair", "http:add-key+http:add-key"],
     edits: [
       {
-        file: "src/metadata/update-record.ts",
+        file: "src/model/metadata/update-record.ts",
         from: "const usesDecider = await replicator.canDecide();",
         to: "const usesDecider = false;",
       },
@@ -137,7 +143,7 @@ export const RACE_MUTANTS = [
     options: ["--pair", "lifecycle+DeleteObjectTagging"],
     edits: [
       {
-        file: "src/objects/attribute-changes.ts",
+        file: "src/model/objects/attribute-changes.ts",
         from: 'if ("tags" in change.attributes) await assertOutranLifecycle(services, former, change);',
         to: "",
       },

@@ -1,5 +1,5 @@
-import { settingsOfPolicy } from "../../../../../src/iam/policy/bucket-policy.ts";
-import type { Acl } from "../../../../../src/metadata/object-version.ts";
+import { settingsOfPolicy } from "../../../../../src/model/iam/policy/bucket-policy.ts";
+import type { Acl } from "../../../../../src/model/metadata/object-version.ts";
 import { allow, deny, forEverybody, policy } from "../../../access/policies.ts";
 import { bodyOf } from "../../names/requests.ts";
 import type { Node, Site } from "../site.ts";

@@ -1,9 +1,9 @@
 /** Reads from the lines of a state who may do what. Secrets and policies must be decrypted, as `restorable` returns them. */
 
-import { hashesIn, isVersion, type Saved, type SavedObject } from "../../../../../src/backup/lines.ts";
-import { accessSettingsOf } from "../../../../../src/buckets/restrictions.ts";
-import { type BucketSettings, DEFAULTS, statementsInEffect } from "../../../../../src/buckets/settings.ts";
-import { evaluate } from "../../../../../src/iam/policy/evaluate.ts";
+import { hashesIn, isVersion, type Saved, type SavedObject } from "../../../../../src/cli/backup/lines.ts";
+import { accessSettingsOf } from "../../../../../src/model/buckets/restrictions.ts";
+import { type BucketSettings, DEFAULTS, statementsInEffect } from "../../../../../src/model/buckets/settings.ts";
+import { evaluate } from "../../../../../src/model/iam/policy/evaluate.ts";
 
 export class Rights {
   /** Keys and policies, by the words with which a restore names them. */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
-import { denialsIn, isCovered, statementsIn } from "../../../../../src/iam/policy/statement-json.ts";
+import { denialsIn, isCovered, statementsIn } from "../../../../../src/model/iam/policy/statement-json.ts";
 import { Rights } from "./rights.ts";
 
 export const OPTION = "--rollback-access";

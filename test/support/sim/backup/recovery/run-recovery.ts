@@ -5,8 +5,8 @@
  */
 
 import assert, { AssertionError } from "node:assert/strict";
-import type { RestoreOptions } from "../../../../../src/backup/restore.ts";
-import { snapshotPath } from "../../../../../src/backup/snapshot.ts";
+import type { RestoreOptions } from "../../../../../src/cli/backup/restore.ts";
+import { snapshotPath } from "../../../../../src/cli/backup/snapshot.ts";
 import { CaskError, hasCode, messageOf } from "../../../../../src/core/errors.ts";
 import { MemoryTarget } from "../../../backup/memory-target.ts";
 import { BackupProcess } from "../backup-process.ts";

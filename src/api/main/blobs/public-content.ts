@@ -1,0 +1,46 @@
+import { CaskError } from "../../../core/errors.ts";
+import type { Key } from "../../../core/key.ts";
+import { endsWithFooter } from "../../../dht/replica/footer.ts";
+import { closeOpened, type Opened } from "../../../dht/replica/opened.ts";
+import { isSmall } from "../../../dht/replica/verify.ts";
+import type { Content } from "../../http/transfer/serve-content.ts";
+import type { BlobContext } from "../../serving/context.ts";
+
+export const READING_BLOBS = { action: "cask:ReadBlob", bucket: null } as const;
+
+/** Clients can't fetch blobs that belong to objects, or that were deleted by their hash. */
+export function publicContent({ get, objects }: BlobContext, key: Key, isRange: boolean): Content {
+  return {
+    getCached() {
+      const opened = get.getCached(key);
+      return opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key) ? opened : null;
+    },
+    async open(signal) {
+      await objects.deletedBlobs.assertAllowed(key);
+      return refuseObjectData(key, await get.open(key, signal));
+    },
+    async openRange(sizeBytes, range, signal) {
+      await objects.deletedBlobs.assertAllowed(key);
+      return refuseObjectData(key, await get.openRange(key, sizeBytes, range, signal));
+    },
+    async size(signal) {
+      await objects.deletedBlobs.assertAllowed(key);
+      const sizeBytes = isRange ? await get.size(key, signal) : 0;
+      if (!isSmall(sizeBytes)) return sizeBytes; // `openRange` refuses it
+      const opened = await refuseObjectData(key, await get.open(key, signal));
+      closeOpened(opened);
+      return opened.sizeBytes;
+    },
+  };
+}
+
+async function refuseObjectData(key: Key, opened: Opened): Promise<Opened> {
+  try {
+    const belongsToObject = opened.kind === "stream" ? await opened.isOfFile?.() : endsWithFooter(opened.bytes);
+    if (!belongsToObject) return opened;
+    throw new CaskError("NOT_FOUND", `${key} is part of an object, which is read by its key`);
+  } catch (error) {
+    closeOpened(opened);
+    throw error;
+  }
+}

@@ -1,0 +1,43 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { pathOfBlob } from "../../../client/blob-path.ts";
+import { type Key, parseKey } from "../../../core/key.ts";
+import { queryIn } from "../../access/route-questions.ts";
+import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
+import { closeSignal } from "../../http/transfer/serve-content.ts";
+import type { SharedLink } from "../../schemas/files.ts";
+import { decodePath, pathOf } from "../../schemas/routes.ts";
+import type { BaseContext, BlobContext } from "../../serving/context.ts";
+import { checkLink, endOfLink, reliesOnLink } from "../share-links.ts";
+import { publicContent, READING_BLOBS } from "./public-content.ts";
+
+/** `GET /share/<key>/?for=7d&name=photo.png`. The name is not signed, because it only chooses among harmless types. */
+export async function shareBlob(context: BlobContext, req: IncomingMessage, res: ServerResponse, blob: Key) {
+  const { access } = context;
+  const query = queryIn(req);
+  assertKnown("parameter", query.keys(), ["for", "name"]);
+  const accessKey = access.keyFor(req);
+  const until = endOfLink(context, accessKey, query);
+  const path = pathOfBlob(blob, query.get("name") ?? "");
+  await publicContent(context, blob, false).size(closeSignal(res)); // rejects as a download would
+  if (!accessKey || access.mayEverybody(req, READING_BLOBS)) {
+    return sendJson(res, 200, { path, expires: null } satisfies SharedLink);
+  }
+  const signature = access.sign(accessKey, signedText(blob, `${until}`));
+  const signed = new URLSearchParams({ by: accessKey.name, until: `${until}`, signature });
+  const expires = new Date(1_000 * until).toISOString();
+  sendJson(res, 200, { path: `${path}?${signed}`, expires } satisfies SharedLink);
+}
+
+/** Admits a refused request for `/file/<key>/` if it is a download with a valid link. Otherwise throws. */
+export function admitByLink(context: BaseContext, req: IncomingMessage, refusal: unknown): void {
+  const query = queryIn(req);
+  const isDownload = req.method === "GET" || req.method === "HEAD";
+  if (!isDownload || !reliesOnLink(query, refusal)) throw refusal;
+  const [, , segment = ""] = pathOf(req).split("/");
+  const blob = parseKey(decodePath(segment));
+  checkLink(context, req, query, { question: READING_BLOBS, signedText: (until) => signedText(blob, until) });
+}
+
+function signedText(blob: Key, until: string): string {
+  return JSON.stringify(["cask blob link", blob, until]);
+}

@@ -1,0 +1,50 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { CaskError } from "../../../core/errors.ts";
+import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../../core/limits.ts";
+import { REPLICA_PURPOSES, type ReplicaPurpose } from "../../../core/space-policy.ts";
+import {
+  ASKED_MAX_BYTES,
+  BATCH_BODY_MAX_BYTES,
+  type BatchOutcome,
+  decodeAsked,
+  decodeBatch,
+  encodeReplicas,
+} from "../../../dht/peer/batch-protocol.ts";
+import { sourceOfBytes } from "../../../dht/peer/peer.ts";
+import { HEADER } from "../../../dht/peer/protocol.ts";
+import { readBytes } from "../../http/transfer/read-body.ts";
+import { sendJson } from "../../http/transfer/responses.ts";
+import type { PeerContext } from "../../serving/context.ts";
+
+/** Stores each blob independently: one that is refused does not affect the others. */
+export async function putBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+  const purpose = acceptedPurpose(context, req);
+  const items = decodeBatch(await readBytes(req, BATCH_BODY_MAX_BYTES, context));
+  const copies = await Promise.all(
+    items.map(({ key, bytes }) =>
+      context.localPeer.put(key, sourceOfBytes(bytes), undefined, purpose).catch((error: unknown): BatchOutcome => {
+        if (error instanceof CaskError) return { error: { code: error.code, message: error.message } };
+        context.log.error({ err: error }, `${key} could not be stored because of an unexpected error`);
+        return { error: { code: "INTERNAL", message: "unexpected error; see the log of this node" } };
+      }),
+    ),
+  );
+  sendJson(res, 200, { copies });
+}
+
+/** Returns the small blobs that this node can read at once, and null for the others. */
+export async function fetchBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
+  const keys = decodeAsked(await readBytes(req, ASKED_MAX_BYTES, context));
+  const copies = await Promise.all(
+    keys.map((key) => context.localPeer.tryReadSmall(key, GET_HEDGE_MS, BATCHED_BLOB_MAX_BYTES)),
+  );
+  const body = encodeReplicas(copies);
+  res.writeHead(200, { "content-type": "application/octet-stream", "content-length": body.length }).end(body);
+}
+
+/** Returns the purpose of a request's replicas. Throws before the body is read if this node is read-only for them. */
+export function acceptedPurpose({ writes, cluster }: PeerContext, req: IncomingMessage): ReplicaPurpose {
+  const purpose = REPLICA_PURPOSES.find((each) => each === req.headers[HEADER.purpose]) ?? "upload";
+  writes.assertAccepts(purpose, cluster.uuid);
+  return purpose;
+}

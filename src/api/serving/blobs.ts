@@ -1,0 +1,62 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { CaskError } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
+import { type PutResult, tooFewReplicas } from "../../dht/blobs/put.ts";
+import { askEverybody } from "../../dht/blobs/search.ts";
+import { logUnavailable } from "../http/transfer/responses.ts";
+import { closeSignal } from "../http/transfer/serve-content.ts";
+import { uploadOf } from "../http/transfer/upload.ts";
+import type { BlobContext } from "./context.ts";
+import { countUpload } from "./measure.ts";
+
+export async function store(
+  context: BlobContext,
+  req: IncomingMessage,
+  res: ServerResponse,
+  named?: Key,
+): Promise<PutResult> {
+  if (context.objects.keySelector.clusterEncryptsAll) {
+    throw new CaskError(
+      "BAD_REQUEST",
+      "a blob stored by hash can't be encrypted (CASK_ENCRYPT_ALL): store it in a bucket",
+    );
+  }
+  const upload = await uploadOf(req, context, named);
+  const storing = context.put.put(upload, closeSignal(res));
+  const result = await countUpload(context, storing, ({ success }) => (success ? "success" : "too_few_copies"));
+  if (result.success) await context.lostBlobs.noteWitnessed([result.key]);
+  else logUnavailable(context.log, tooFewReplicas(result).message);
+  return result;
+}
+
+export type FoundReplicas = Awaited<ReturnType<typeof findReplicas>>;
+
+/** Asks all nodes for their replica of a blob. An `owner` should have one. Rejects with NOT_FOUND or DONT_KNOW. */
+export async function findReplicas(
+  { cluster, get, clock }: Omit<BlobContext, "put" | "lostBlobs">,
+  key: Key,
+  signal: AbortSignal,
+) {
+  const view = cluster.view();
+  const answers = await askEverybody(key, view, clock, signal);
+  const owners = new Set(
+    view
+      .writeOrder(key)
+      .slice(0, view.replication)
+      .map((node) => node.uuid),
+  );
+  if (answers.every(({ status }) => status.state === "absent")) await get.size(key, signal); // rejects with the right error
+  return {
+    key,
+    wanted: view.replication,
+    copies: answers.map(({ node, status }) => ({
+      uuid: node.uuid,
+      base_url: node.baseUrl,
+      owner: owners.has(node.uuid),
+      state: status.state,
+      size: status.state === "present" ? status.sizeBytes : null,
+      verified: status.state === "present" && status.verifiedAtMs ? new Date(status.verifiedAtMs).toISOString() : null,
+      ...(status.state === "unknown" ? { reason: status.reason } : {}),
+    })),
+  };
+}

@@ -1,0 +1,426 @@
+import type { Clock } from "../../core/async/clock.ts";
+import { type CaskError, type ErrorCode, hasCode, messageOf, withAddress } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
+import { BATCHED_BLOB_MAX_BYTES, PEER_SYNC_MIN_BYTES_PER_MS } from "../../core/limits.ts";
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { SlowPeers, Timing } from "../cluster/slow-peers.ts";
+import type { BlobSource, PutReceipt } from "../peer/peer.ts";
+import { failureDomainOf, zoneOf } from "../placement/failure-domains.ts";
+import { meetsQuorum, spansEnoughZones, type WriteQuorum, writeQuorumOf } from "../placement/write-quorum.ts";
+import type { InTransit } from "../replica/in-transit.ts";
+import type { StagedUpload } from "../replica/staged-upload.ts";
+import { isSmall } from "../replica/verify.ts";
+import { HashCheck } from "./hash-check.ts";
+import type { LateUploads } from "./late-uploads.ts";
+import type { FailedUpload } from "./twins.ts";
+
+/** If a replica is not durable after this time, plus an allowance for its transfer, another one is started. */
+export const PUT_HEDGE_MS = 1_500;
+
+/**
+ * Caps that allowance for a transfer that makes no progress, so that the client does not time out while a disk hangs.
+ */
+const TRANSFER_MAX_MS = 5_000;
+
+export interface Copy {
+  readonly node: string;
+  readonly store: string;
+  readonly outcome: PutReceipt["outcome"];
+}
+
+export interface Replicated {
+  readonly copies: readonly Copy[];
+  /** CASK_REPLICATION. */
+  readonly wanted: number;
+  /** See `ReplicateOptions.quorum`. */
+  readonly needed: number;
+  readonly success: boolean;
+  /** True if no node that stored the blob had it before. */
+  readonly isNew: boolean;
+  readonly failures: readonly string[];
+  /** True if every node that was tried is full. */
+  readonly noSpace: boolean;
+}
+
+/** An upload that has its quorum waits this long for the remaining replicas. */
+const EXTRA_REPLICAS_WAIT_MS = 1_000;
+
+/** Blobs that can be made again, such as cache entries, wait only this long for replicas beyond the quorum. */
+const SPARE_REPLICAS_WAIT_MS = 250;
+
+/** An upload that has its quorum waits only this long for nodes that are known to be busy. */
+const BUSY_NODES_WAIT_MS = 20;
+
+/** If gossip reports too few live nodes, other nodes that have answered within this time get replicas, too. */
+const HEARD_LATELY_MS = 2_000;
+
+/** A node that answers with one of these has not stored the upload. */
+const REFUSALS: readonly ErrorCode[] = ["KEY_COLLISION", "KEY_MISMATCH", "DELETED", "READ_ONLY", "NO_SPACE"];
+
+/** What all uploads of a node share. The optional parts only save time or traffic. */
+export interface ReplicationServices {
+  readonly slowPeers?: SlowPeers | undefined;
+  readonly lateUploads?: LateUploads | undefined;
+  readonly inTransit?: InTransit | undefined;
+  /** Called if an upload has succeeded, and its last transfer ends with fewer replicas than wanted. */
+  readonly onUnderReplicated: (key: Key, replicas: number) => void;
+  /**
+   * Called after the last transfer of an upload, for each node that may hold a replica whose key nobody has checked.
+   */
+  readonly onUnchecked: (node: ViewNode, key: Key, sizeBytes: number) => void;
+  /** Called if an upload collides, gets too few replicas or is aborted, before its client is told. Never rejects. */
+  readonly onFailed: (failed: FailedUpload) => Promise<void>;
+}
+
+export interface ReplicateOptions {
+  readonly upload: StagedUpload;
+  readonly view: ClusterView;
+  /** Replicas that must be durable, if the blob can be made again. By default, CASK_WRITE_QUORUM. */
+  readonly quorum?: number | undefined;
+  /** The replicas must be in two zones, if the cluster has two. */
+  readonly needsTwoZones?: boolean | undefined;
+  /** Whether the disk of a node is known to have much other work. */
+  readonly isBusy?: ((node: ViewNode) => boolean) | undefined;
+  /** Whether a node has stopped answering. Gossip takes some seconds longer to suspect it. */
+  readonly isSilent?: ((node: ViewNode) => boolean) | undefined;
+  readonly clock: Clock;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Sends an upload to the first CASK_REPLICATION writeable nodes of its key in parallel. If one fails, the next node
+ * gets a replica; if one stalls, the next node is tried beside it. Once `quorum` replicas are durable, it waits for the
+ * others at most as long again, or one of the times above, and not for nodes that are known to be slow or unreachable.
+ * Their transfers go on in the background.
+ *
+ * Replicas are counted by volume. Rejects with KEY_COLLISION if a node holds other bytes under the key, with DELETED
+ * if the blob was deleted, and with STORAGE_FAILED if the staged bytes turn out not to match their key. Other failures
+ * are in the result.
+ */
+export async function replicate(options: ReplicateOptions, services: ReplicationServices): Promise<Replicated> {
+  const copying = new Copying(options, services);
+  try {
+    return await copying.run();
+  } finally {
+    void copying.reportUnchecked();
+  }
+}
+
+class Copying {
+  private readonly options: ReplicateOptions;
+  private readonly services: ReplicationServices;
+  /**
+   * Slow owners whose backlog is too long. Repair sends their replicas, unless the upload can't succeed without them.
+   */
+  private readonly deferred: ViewNode[] = [];
+  private readonly queue: ViewNode[];
+  private readonly wanted: number;
+  private readonly quorum: WriteQuorum;
+  private readonly copies = new Map<string, Copy>();
+  private readonly holders: ViewNode[] = [];
+  /** The nodes that had no intact replica before this upload. */
+  private readonly newHolders: ViewNode[] = [];
+  private readonly failures: Array<{ node: ViewNode; error: unknown }> = [];
+  private readonly controller = new AbortController();
+  private readonly running = new Map<Promise<Timing>, ViewNode>();
+  /** When each node last took a chunk of the upload. */
+  private readonly progressMs = new Map<ViewNode, number>();
+  private readonly hashCheck: HashCheck;
+  private refusal: CaskError | undefined;
+  private readonly begunMs: number;
+  private isWaitOver = false;
+  private hasAnswered = false;
+  private cancelHedge: () => void = () => undefined;
+  private cancelExtraWait: () => void = () => undefined;
+  private wake: () => void = () => undefined;
+
+  constructor(options: ReplicateOptions, services: ReplicationServices) {
+    this.options = options;
+    this.services = services;
+    this.hashCheck = new HashCheck(options.upload);
+    this.wanted = options.view.replication;
+    const staying = options.view.nodes.filter(({ draining }) => !draining);
+    this.quorum = writeQuorumOf(staying, {
+      replication: this.wanted,
+      writeQuorum: options.quorum ?? options.view.writeQuorum,
+      needsTwoZones: options.needsTwoZones === true,
+    });
+    this.begunMs = options.clock.nowMs();
+    const order = options.view.writeOrder(options.upload.key);
+    const silent = order.filter((node) => options.isSilent?.(node));
+    this.queue = [...order.filter((node) => !silent.includes(node)), ...silent];
+    if (this.queue.length < this.quorum.replicaCount)
+      this.queue.push(...options.view.nodes.filter(this.isAliveAfterAll));
+  }
+
+  /** Gossip reports a node as dead if its gossip port is blocked, although it still answers HTTP requests. */
+  private readonly isAliveAfterAll = ({ live, draining, peer }: ViewNode) =>
+    !live && !draining && this.begunMs - (peer.lastHeardMs ?? Number.NEGATIVE_INFINITY) < HEARD_LATELY_MS;
+
+  async run(): Promise<Replicated> {
+    const { signal, upload } = this.options;
+    const endTransit = this.services.inTransit?.begin(upload.key, "upload");
+    const onAbort = () => this.controller.abort(signal?.reason);
+    signal?.addEventListener("abort", onAbort, { once: true });
+    try {
+      if (this.services.lateUploads?.isHalfFull) this.deferSlowOwners();
+      this.startMissing();
+      this.compareNodes();
+      this.watchForSlow();
+      while (!this.isSettled()) {
+        await new Promise<void>((resolve) => {
+          this.wake = resolve;
+        });
+      }
+    } finally {
+      this.cancelHedge();
+      this.cancelExtraWait();
+      signal?.removeEventListener("abort", onAbort);
+      this.hasAnswered = true;
+      await this.finish(() => {
+        endTransit?.();
+        const isShort = this.hasSucceeded && this.copies.size < this.wanted;
+        if (isShort) this.services.onUnderReplicated(upload.key, this.copies.size);
+      });
+    }
+    if (!this.hasSucceeded || signal?.aborted) await this.reportFailure();
+    signal?.throwIfAborted();
+    if (this.refusal) throw this.refusal;
+    const result = this.result();
+    if (result.success && this.hashCheck.isMissing(this.holders)) await this.hashCheck.runHere(this.options.clock);
+    return result;
+  }
+
+  /** Waits for the transfers that go on in the background, because they may still store a replica or check its key. */
+  async reportUnchecked(): Promise<void> {
+    const { upload, view } = this.options;
+    const { sizeBytes } = upload.stage;
+    if (isSmall(sizeBytes)) return; // each reader hashes it
+    await Promise.all(this.running.keys());
+    const wasRefused = this.failures.some(({ error }) => hasCode(error, "KEY_MISMATCH"));
+    for (const node of this.hashCheck.uncheckedNodes(this.holders, view.ownNode, wasRefused)) {
+      this.services.onUnchecked(node, upload.key, sizeBytes);
+    }
+  }
+
+  private reportFailure(): Promise<void> {
+    const unanswered = this.failures.filter(({ error }) => !REFUSALS.some((code) => hasCode(error, code)));
+    return this.services.onFailed({
+      upload: this.options.upload,
+      hasCollided: this.hasCollided,
+      newHolders: this.newHolders,
+      uncertain: [...unanswered.map(({ node }) => node), ...this.running.values()],
+    });
+  }
+
+  /** Lets the remaining transfers go on in the background, or else aborts them. Calls `onEnd` after the last one. */
+  private async finish(onEnd: () => void): Promise<void> {
+    if (this.running.size === 0) return onEnd();
+    const { upload, view } = this.options;
+    const ended = Promise.all(this.running.keys()).then(onEnd);
+    const areWanted = this.hasSucceeded && this.copies.size < this.wanted && !this.controller.signal.aborted;
+    if (areWanted && this.services.lateUploads?.tryAdd(upload.stage.sizeBytes, ended)) {
+      upload.inUseUntil = ended;
+      // This node's own replica is never left behind, so that a slow disk holds back its clients.
+      await [...this.running].find(([, { uuid }]) => uuid === view.self)?.[0];
+      return;
+    }
+    this.controller.abort(new Error("enough replicas were stored"));
+    await ended; // the stage is released after this
+  }
+
+  private compareNodes(): void {
+    if (this.running.size < 3) return; // no node could be slower than the majority
+    const { upload, view } = this.options;
+    const kind = upload.stage.sizeBytes <= BATCHED_BLOB_MAX_BYTES ? "small replica" : "large replica";
+    this.services.slowPeers?.compare(kind, view.self, () => [...this.running.keys()]);
+  }
+
+  private isSlow({ uuid }: ViewNode): boolean {
+    return this.services.slowPeers?.has(uuid) ?? false;
+  }
+
+  /** Whether replicas on these nodes make it needless to wait for a slow one. Two drives of one machine do not. */
+  private canDoWithout(slow: ViewNode, holders: readonly ViewNode[]): boolean {
+    const domains = new Set(holders.map(failureDomainOf));
+    return (
+      holders.length >= Math.max(2, this.quorum.replicaCount) &&
+      (domains.size > 1 || domains.has(failureDomainOf(slow)))
+    );
+  }
+
+  private deferSlowOwners(): void {
+    const owners = this.queue.slice(0, this.wanted);
+    const fast = owners.filter((node) => !this.isSlow(node));
+    for (const node of owners) {
+      if (fast.includes(node) || !this.canDoWithout(node, fast)) continue;
+      this.deferred.push(...this.queue.splice(this.queue.indexOf(node), 1));
+    }
+  }
+
+  private recallDeferred(): void {
+    this.queue.unshift(...this.deferred.splice(0));
+  }
+
+  private isSettled(): boolean {
+    // A replica without a receipt can be withdrawn only later, and is served until then.
+    if (this.hasCollided) return this.running.size === 0;
+    return (
+      (this.copies.size >= this.wanted && this.hasEnoughZones) ||
+      this.running.size === 0 ||
+      this.isWaitOver ||
+      (this.isEnough && this.isRestDispensable()) ||
+      this.refusal !== undefined ||
+      this.controller.signal.aborted
+    );
+  }
+
+  private get hasCollided(): boolean {
+    return this.failures.some(({ error }) => hasCode(error, "KEY_COLLISION"));
+  }
+
+  private get hasEnoughZones(): boolean {
+    return spansEnoughZones(this.holders, this.quorum);
+  }
+
+  private get isEnough(): boolean {
+    return meetsQuorum(this.holders, this.quorum);
+  }
+
+  private get hasSucceeded(): boolean {
+    return this.isEnough && this.refusal === undefined;
+  }
+
+  private isRestDispensable(): boolean {
+    const isDispensable = (node: ViewNode) =>
+      node.peer.unreachableBecause != null || (this.isSlow(node) && this.canDoWithout(node, this.holders));
+    return [...this.running.values()].every(isDispensable);
+  }
+
+  private startMissing(): void {
+    if (this.refusal) return;
+    if (this.failures.length > 0) this.recallDeferred();
+    const wantedNow = this.wanted - this.deferred.length;
+    while (this.copies.size + this.running.size < wantedNow && this.queue.length > 0) this.startNext();
+    if (this.running.size > 0 || this.hasEnoughZones) return;
+    this.recallDeferred();
+    this.startNext();
+  }
+
+  /** While all replicas are in one zone, or on their way there, nodes of other zones come first. */
+  private takeNext(isHedge: boolean): ViewNode | undefined {
+    if (!isHedge && this.failures.length > 0) this.preferUnusedZone();
+    if (this.hasEnoughZones) return this.queue.shift();
+    const used = new Set([...this.holders, ...(isHedge ? [] : this.running.values())].map(zoneOf));
+    const other = used.size === 1 ? this.queue.findIndex((node) => !used.has(zoneOf(node))) : 0;
+    if (other >= 0) return this.queue.splice(other, 1)[0];
+    return this.copies.size < this.wanted ? this.queue.shift() : undefined;
+  }
+
+  /** The replica that a drive has refused goes to another drive of that machine, not to a machine that has one. */
+  private preferUnusedZone(): void {
+    const used = new Set([...this.holders, ...this.running.values()].map(zoneOf));
+    const at = this.queue.findIndex((node) => !used.has(zoneOf(node)));
+    if (at > 0) this.queue.unshift(...this.queue.splice(at, 1));
+  }
+
+  private startNext(isHedge = false): void {
+    const node = this.takeNext(isHedge);
+    if (!node) return;
+    const work = this.send(node).finally(() => {
+      this.running.delete(work);
+      if (!this.controller.signal.aborted && !this.hasAnswered) this.startMissing();
+      this.wake();
+    });
+    this.running.set(work, node);
+  }
+
+  private async send(node: ViewNode): Promise<Timing> {
+    const { key } = this.options.upload;
+    try {
+      const { store, outcome } = await node.peer.put(key, this.sourceFor(node), this.controller.signal);
+      if (outcome !== "known") this.newHolders.push(node);
+      const same = this.copies.get(store);
+      if (same) throw new Error(`has a copy of the data folder of ${same.node}, which counts as the same replica`);
+      const wasEnough = this.isEnough;
+      this.holders.push(node);
+      this.copies.set(store, { node: node.uuid, store, outcome });
+      if (!wasEnough && this.isEnough) this.limitExtraWait();
+      return { node, tookMs: this.options.clock.nowMs() - this.begunMs };
+    } catch (error) {
+      if (hasCode(error, "KEY_COLLISION") || hasCode(error, "DELETED")) this.refusal = error;
+      this.failures.push({ node, error });
+      return { node, tookMs: Number.POSITIVE_INFINITY };
+    }
+  }
+
+  /** Records the progress of a transfer. This node's own peer commits the stage itself. */
+  private sourceFor(node: ViewNode): BlobSource {
+    const { upload, view, clock } = this.options;
+    const { progressMs } = this;
+    if (node.uuid === view.self || isSmall(upload.stage.sizeBytes)) return upload.stage;
+    const expected = [...this.holders, ...[...this.running.values()].filter((other) => !this.isSlow(other))];
+    return {
+      sizeBytes: upload.stage.sizeBytes,
+      fingerprintsDigest: this.hashCheck.digestFor(node, expected),
+      async *read() {
+        for await (const chunk of upload.stage.read()) {
+          yield chunk;
+          progressMs.set(node, clock.nowMs());
+        }
+      },
+    };
+  }
+
+  /** The upload has succeeded, so a slow node may delay the response only briefly. */
+  private limitExtraWait(): void {
+    const { clock, quorum, isBusy } = this.options;
+    const rest = [...this.running.values()].filter((node) => !this.holders.includes(node));
+    const usualMs = quorum === undefined ? EXTRA_REPLICAS_WAIT_MS : SPARE_REPLICAS_WAIT_MS;
+    const leastMs = isBusy && rest.length > 0 && rest.every(isBusy) ? BUSY_NODES_WAIT_MS : usualMs;
+    const waitMs = Math.max(leastMs, clock.nowMs() - this.begunMs);
+    this.cancelExtraWait = clock.timer(waitMs, () => {
+      this.isWaitOver = true;
+      this.wake();
+    });
+  }
+
+  /** Starts another replica for each one that is not on time. */
+  private watchForSlow(): void {
+    this.cancelHedge = this.options.clock.timer(PUT_HEDGE_MS + Math.min(this.transferMs, TRANSFER_MAX_MS), () => {
+      if (this.refusal || this.isSettled()) return;
+      const onTimeCount = [...this.running.values()].filter((node) => this.isOnTime(node)).length;
+      const overdueCount = Math.max(1, this.wanted - this.deferred.length - this.copies.size) - onTimeCount;
+      if (overdueCount > 0) this.recallDeferred();
+      for (let i = 0; i < overdueCount; i++) this.startNext(true);
+      this.watchForSlow();
+    });
+  }
+
+  private get transferMs(): number {
+    return Math.floor(this.options.upload.stage.sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS);
+  }
+
+  /** A transfer is on time while it moves and is within its uncapped allowance. */
+  private isOnTime(node: ViewNode): boolean {
+    // Another replica would only add to the load of a busy link. It helps if the quorum needs a node that alone is
+    // slow.
+    if (node.peer.isLinkBusy && !(this.isSlow(node) && this.quorum.replicaCount >= this.wanted)) return true;
+    const sinceMs = this.options.clock.nowMs() - PUT_HEDGE_MS;
+    return (this.progressMs.get(node) ?? sinceMs) > sinceMs && sinceMs < this.begunMs + this.transferMs;
+  }
+
+  private result(): Replicated {
+    const copies = [...this.copies.values()];
+    const needed = this.quorum.replicaCount;
+    return {
+      copies,
+      wanted: this.wanted,
+      needed,
+      success: this.isEnough,
+      isNew: copies.every((copy) => copy.outcome === "stored"),
+      failures: this.failures.map(({ node, error }) => withAddress(node.baseUrl, messageOf(error))),
+      noSpace: this.failures.length > 0 && this.failures.every(({ error }) => hasCode(error, "NO_SPACE")),
+    };
+  }
+}

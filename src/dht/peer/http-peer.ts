@@ -1,0 +1,426 @@
+import { setImmediate } from "node:timers/promises";
+import type { IdleTimeout } from "../../core/async/clock.ts";
+import { CaskError, type ErrorCode, PeerRefusal } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
+import type { KeyDigest, KeyRange } from "../../core/key-range.ts";
+import {
+  BATCHED_BLOB_MAX_BYTES,
+  PEER_ASK_TIMEOUT_MS,
+  PEER_STALL_TIMEOUT_MS,
+  PEER_SYNC_MIN_BYTES_PER_MS,
+  SMALL_BODY_MAX_BYTES,
+  VOUCH_MIN_BYTES_PER_MS,
+  VOUCH_TIMEOUT_MS,
+} from "../../core/limits.ts";
+import { releasedWhenSent } from "../../core/memory/sent-chunks.ts";
+import type { ReplicaPurpose } from "../../core/space-policy.ts";
+import { VERSION } from "../../core/version.ts";
+import {
+  type BatchItem,
+  COPIES_MAX_BYTES,
+  decodeReplicas,
+  encodeAsked,
+  encodeBatch,
+  parseOutcomes,
+} from "./batch-protocol.ts";
+import { Batches } from "./batches.ts";
+import { type CleanUpAnswer, type CleanUpRequest, parseCleanUpAnswer } from "./clean-up-protocol.ts";
+import { type EncryptionReport, parseEncryptionReport, unsealed } from "./encryption-protocol.ts";
+import { decodeFrames, FRAMES_TYPE } from "./frames.ts";
+import { type JournalCursor, type JournalPage, parseJournalPage } from "./journal-protocol.ts";
+import { linesOf } from "./lines.ts";
+import {
+  METADATA_ANSWER_MAX_BYTES,
+  type MetadataAnswer,
+  type MetadataComparison,
+  type MetadataQuery,
+  parseCompared,
+  parseMetadataAnswer,
+} from "./metadata-protocol.ts";
+import { type NodeOverview, type OverviewRequest, parseOverview } from "./overview-protocol.ts";
+import type { ActionState } from "./peer.ts";
+import {
+  type BlobBody,
+  type BlobSource,
+  type ByteRange,
+  type HasOptions,
+  type KeysPage,
+  type MemberRequests,
+  type PutReceipt,
+  type RemotePeer,
+  type ReplicaDescription,
+  type ReplicaStatus,
+  sourceOfBytes,
+  type Vouch,
+  type VouchRequest,
+} from "./peer.ts";
+import {
+  type Answer,
+  destroyQuietly,
+  header,
+  PeerConnection,
+  type PeerConnectionOptions,
+  progressing,
+  type RequestSlot,
+  type RunOptions,
+  wholeNumber,
+} from "./peer-connection.ts";
+import type { PeerTrust } from "./proof.ts";
+import { errorIn, HEADER, type Json, PATH, parseJsonObject } from "./protocol.ts";
+import {
+  parseDescriptions,
+  parseDigests,
+  parseKeysPage,
+  parseStatuses,
+  parseVouches,
+  rangeJson,
+  rangesJson,
+  vouchJson,
+} from "./repair-protocol.ts";
+import {
+  type Announcement,
+  CHANGES_LINE_MAX_BYTES,
+  type ChangesPart,
+  type ChangesRequest,
+  type ConditionalChange,
+  type Confirmation,
+  parseChangesPart,
+  parseConfirmation,
+  type VersionRecord,
+} from "./replication-protocol.ts";
+import type { WholeAnswer } from "./whole-response.ts";
+import { Wire } from "./wire.ts";
+
+/** With at least this many concurrent reads from a node, further ones are batched. */
+export const GETS_ALONE_COUNT = 4;
+
+/** With this many reads queued for a batch, further ones get a request of their own. */
+export const GETS_WAITING_MAX_COUNT = 1_024;
+
+/**
+ * While batches of replicas have at most this many items, up to this many are sent at once instead of waiting for each
+ * other. That halves the latency when there are only a few clients.
+ */
+export const PUTS_ALONE_COUNT = 4;
+
+export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers" | "trust">, PeerTrust {
+  /** Sent with each request. Derived from the cluster secret, which may change. */
+  /** With false, each blob has a request of its own. */
+  readonly batches?: boolean;
+}
+
+/** Another node, accessed over HTTP. A node with another UUID responds with WRONG_NODE. */
+export class HttpPeer extends PeerConnection implements RemotePeer, MemberRequests {
+  readonly isGo = false;
+  readonly member = this;
+  private readonly puts = new Map<ReplicaPurpose, Batches<BatchItem, PutReceipt>>();
+  private readonly gets = new Batches<Key, Buffer | null>({
+    send: (keys) => this.sendGets(keys),
+    bytesOf: () => 0, // a batch of reads is limited only by the number of keys
+    fewCount: 0, // under light load, reads bypass batching, so small batches need not run in parallel
+  });
+  private readonly wire = new Wire(this.clock, () => this.signOfLifeMs);
+  private unbatchedGetCount = 0;
+  private readonly batches: boolean;
+
+  constructor({ nodeSecret, isOlderMember, batches = true, ...options }: HttpPeerOptions) {
+    super({
+      ...options,
+      trust: { nodeSecret, isOlderMember },
+      headers: () => ({
+        accept: "application/json",
+        [HEADER.secret]: nodeSecret(),
+        [HEADER.node]: options.uuid,
+        [HEADER.version]: VERSION,
+      }),
+    });
+    this.batches = batches;
+  }
+
+  get isLinkBusy(): boolean {
+    return this.wire.isBusy;
+  }
+
+  put(key: Key, source: BlobSource, signal?: AbortSignal, purpose: ReplicaPurpose = "upload"): Promise<PutReceipt> {
+    const bytes = source.sizeBytes <= BATCHED_BLOB_MAX_BYTES ? source.inMemory?.() : undefined;
+    if (!bytes || !this.batches) return this.putAlone(key, source, purpose, signal);
+    return this.putsFor(purpose).add({ key, bytes }, signal);
+  }
+
+  /** Returns the queue for one purpose. Each has its own, because a batch names its purpose in a single header. */
+  private putsFor(purpose: ReplicaPurpose): Batches<BatchItem, PutReceipt> {
+    const known = this.puts.get(purpose);
+    if (known) return known;
+    const batches = new Batches<BatchItem, PutReceipt>({
+      send: (items) => this.sendPuts(items, purpose),
+      bytesOf: ({ bytes }) => bytes.length,
+      fewCount: PUTS_ALONE_COUNT,
+      waitsForTurn: true,
+    });
+    this.puts.set(purpose, batches);
+    return batches;
+  }
+
+  private putAlone(key: Key, source: BlobSource, purpose: ReplicaPurpose, signal?: AbortSignal): Promise<PutReceipt> {
+    const { sizeBytes } = source;
+    return this.run(`PUT ${key}`, { stallMs: PEER_STALL_TIMEOUT_MS, signal, sizeBytes }, async (stall) => {
+      const headers = {
+        "content-length": String(sizeBytes),
+        "content-type": "application/octet",
+        [HEADER.purpose]: purpose,
+        ...(source.fingerprintsDigest && { [HEADER.fingerprints]: source.fingerprintsDigest }),
+      };
+      const bytes = source.inMemory?.();
+      const { onHeaders, counting, end } = await this.wire.takeTurn(sizeBytes, stall);
+      const body = bytes ?? progressing(counting(releasedWhenSent(source.read())), sizeBytes, stall);
+      const asked = { method: "PUT", path: PATH.localBlob(key), headers, body, onHeaders } as const;
+      const answer = await this.ask(asked, stall).finally(end);
+      if (answer.statusCode !== 200 && answer.statusCode !== 201) throw this.errorOfAnswer(answer);
+      const outcome = header(answer, HEADER.outcome);
+      return {
+        store: header(answer, HEADER.store),
+        outcome: outcome === "known" || outcome === "replaced" ? outcome : "stored",
+      };
+    });
+  }
+
+  withdraw(key: Key): Promise<void> {
+    return this.run(`DELETE ${key}`, { stallMs: PEER_STALL_TIMEOUT_MS, signal: undefined }, async (stall) => {
+      const answer = await this.ask({ method: "DELETE", path: PATH.localBlob(key) }, stall);
+      if (answer.statusCode !== 200) throw this.errorOfAnswer(answer);
+    });
+  }
+
+  async get(key: Key, range?: ByteRange, signal?: AbortSignal): Promise<BlobBody | null> {
+    this.unbatchedGetCount++;
+    try {
+      return await this.open(`GET ${key}`, signal, async (slot) => {
+        const headers: Record<string, string> = { accept: `${FRAMES_TYPE}, application/json` };
+        if (range) headers["range"] = `bytes=${range.start}-${range.end}`;
+        const answer = await this.request({ method: "GET", path: PATH.localBlob(key), headers }, slot.stall);
+        if (answer.statusCode === (range ? 206 : 200)) {
+          const isOfFile = async () => header(answer, HEADER.ofFile) === "true";
+          return { ...this.replicaIn(answer, key, range, slot), isOfFile };
+        }
+        const text = await this.readSmall(answer, slot.stall);
+        if (answer.statusCode === 404) return null;
+        throw this.errorOf(answer.statusCode, text);
+      });
+    } finally {
+      this.unbatchedGetCount--;
+    }
+  }
+
+  /** Small replicas arrive as plain bytes that the caller must verify. */
+  private replicaIn(answer: Answer, key: Key, range: ByteRange | undefined, slot: RequestSlot): BlobBody {
+    const sizeBytes = wholeNumber(header(answer, HEADER.blobSize));
+    if (header(answer, "content-type") !== FRAMES_TYPE || sizeBytes === null) {
+      return this.bodyOf(answer, this.sizeIn(answer, range), slot);
+    }
+    const body = this.bodyOf(answer, sizeBytes, slot);
+    const chunks = decodeFrames(body.chunks, { key, sizeBytes }, range ?? { start: 0, end: sizeBytes - 1 });
+    return { ...body, chunks, isVerified: true };
+  }
+
+  /** Reads a small replica as part of a batch. If it returns or resolves with null, the caller must use `get`. */
+  getTogether(key: Key): Promise<Buffer | null> | null {
+    const { gets } = this;
+    // Batch only under load: a few reads are faster with a request each.
+    const isCrowded = gets.isBusy || this.unbatchedGetCount >= GETS_ALONE_COUNT;
+    if (!isCrowded || gets.waitingCount >= GETS_WAITING_MAX_COUNT || !this.batches) return null;
+    return gets.add(key).catch(() => null);
+  }
+
+  private async sendPuts(
+    items: readonly BatchItem[],
+    purpose: ReplicaPurpose,
+  ): Promise<ReadonlyArray<PutReceipt | CaskError>> {
+    const [first] = items as [BatchItem];
+    if (items.length === 1) return [await this.putAlone(first.key, sourceOfBytes(first.bytes), purpose)];
+    const body = encodeBatch(items);
+    const stallMs = PEER_STALL_TIMEOUT_MS + body.length / PEER_SYNC_MIN_BYTES_PER_MS;
+    const answer = await this.postBatch(PATH.batch, body, stallMs, SMALL_BODY_MAX_BYTES, { [HEADER.purpose]: purpose });
+    const outcomes = parseOutcomes(this.jsonOf(PATH.batch, answer.toString("utf8")), items.length);
+    return outcomes.map((outcome) => ("error" in outcome ? this.refusal(outcome.error) : outcome));
+  }
+
+  private async sendGets(keys: readonly Key[]): Promise<ReadonlyArray<Buffer | null>> {
+    const answer = await this.postBatch(PATH.fetch, encodeAsked(keys), PEER_STALL_TIMEOUT_MS, COPIES_MAX_BYTES);
+    return decodeReplicas(answer, keys.length);
+  }
+
+  private postBatch(
+    path: string,
+    body: Buffer,
+    stallMs: number,
+    maxBytes: number,
+    moreHeaders: Record<string, string> = {},
+  ): Promise<Buffer> {
+    return this.run(path, { stallMs, signal: undefined }, async (stall) => {
+      const headers = {
+        "content-type": "application/octet-stream",
+        "content-length": String(body.length),
+        ...moreHeaders,
+      };
+      const answer = await this.ask({ method: "POST", path, headers, body }, stall, maxBytes);
+      if (answer.statusCode === 200) return answer.body;
+      throw this.errorOfAnswer(answer);
+    });
+  }
+
+  async has(keys: readonly Key[], signal?: AbortSignal, options: HasOptions = {}): Promise<ReplicaStatus[]> {
+    const answer = await this.post(PATH.has, { keys, ...options }, { stallMs: PEER_ASK_TIMEOUT_MS, signal });
+    return parseStatuses(answer, keys.length);
+  }
+
+  async describe(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]> {
+    return parseDescriptions(await this.post(PATH.describe, { keys }, { signal }), keys.length);
+  }
+
+  async readJournal(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage> {
+    return parseJournalPage(await this.post(PATH.uploads, { after }, { stallMs: PEER_ASK_TIMEOUT_MS, signal }));
+  }
+
+  async askAboutAction(digest: string): Promise<ActionState> {
+    const { state } = await this.post(PATH.action, { digest }, { stallMs: PEER_ASK_TIMEOUT_MS });
+    return state === "done" || state === "running" ? state : "unknown";
+  }
+
+  async cleanUp(request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer> {
+    return parseCleanUpAnswer(await this.post(PATH.cleanUp, request, { signal }));
+  }
+
+  async vouch(request: VouchRequest, sizeBytes: number, signal?: AbortSignal): Promise<Vouch[]> {
+    const stallMs = VOUCH_TIMEOUT_MS + sizeBytes / VOUCH_MIN_BYTES_PER_MS;
+    return parseVouches(await this.post(PATH.vouch, vouchJson(request), { stallMs, signal }), request);
+  }
+
+  async digests(ranges: readonly KeyRange[], signal?: AbortSignal): Promise<KeyDigest[]> {
+    return parseDigests(await this.post(PATH.digests, rangesJson(ranges), { signal }), ranges.length);
+  }
+
+  async keysIn(range: KeyRange, signal?: AbortSignal): Promise<KeysPage> {
+    return parseKeysPage(await this.post(PATH.keys, rangeJson(range), { signal }), range);
+  }
+
+  fetchChanges<T>(
+    request: ChangesRequest,
+    use: (parts: AsyncIterable<ChangesPart>) => Promise<T>,
+    signal?: AbortSignal,
+  ): Promise<T> {
+    return this.run(PATH.changes, { stallMs: PEER_STALL_TIMEOUT_MS, signal }, async (stall) => {
+      const headers = { "content-type": "application/json" };
+      const asked = { method: "POST", path: PATH.changes, headers, body: JSON.stringify(request) } as const;
+      const answer = await this.request(asked, stall);
+      if (answer.statusCode !== 200) {
+        throw this.errorOf(answer.statusCode, await this.readSmall(answer, stall));
+      }
+      return use(this.changesIn(answer, stall));
+    });
+  }
+
+  private async *changesIn(answer: Answer, stall: IdleTimeout): AsyncGenerator<ChangesPart> {
+    try {
+      for await (const line of linesOf(answer.body, CHANGES_LINE_MAX_BYTES)) {
+        stall.pause(); // the time that this node takes to store the changes is no stall of the peer
+        yield parseChangesPart(unsealed(this.jsonOf(PATH.changes, line)));
+        // Yield to the event loop: megabytes may be buffered, and other requests would wait until all are processed.
+        await setImmediate();
+        stall.progress();
+      }
+    } finally {
+      destroyQuietly(answer); // has no effect at the end of the body
+    }
+  }
+
+  async announceChanges(announcement: Announcement, signal?: AbortSignal): Promise<Confirmation> {
+    return parseConfirmation(
+      await this.post(PATH.announce, announcement, { maxBytes: CHANGES_LINE_MAX_BYTES, signal }),
+    );
+  }
+
+  async changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number> {
+    return Number((await this.post(PATH.changeFile, change, { signal }))["copies"]);
+  }
+
+  async queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
+    const answer = await this.post(PATH.names, query, { maxBytes: METADATA_ANSWER_MAX_BYTES, signal });
+    return parseMetadataAnswer(unsealed(answer, "files"));
+  }
+
+  async compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {
+    const answer = await this.post(PATH.compareMetadata, compared, { maxBytes: METADATA_ANSWER_MAX_BYTES, signal });
+    return parseCompared(unsealed(answer));
+  }
+
+  async askEncryption(signal?: AbortSignal): Promise<EncryptionReport> {
+    return parseEncryptionReport(await this.post(PATH.encryption, {}, { signal }));
+  }
+
+  async fetchTable(signal?: AbortSignal): Promise<unknown> {
+    return (await this.post(PATH.table, {}, { signal }))["table"];
+  }
+
+  async overview(signal?: AbortSignal, request: OverviewRequest = {}): Promise<NodeOverview> {
+    return parseOverview(await this.post(PATH.overview, request, { stallMs: PEER_ASK_TIMEOUT_MS, signal }));
+  }
+
+  /** Sends JSON and resolves with the JSON of the response. */
+  private post(path: string, value: unknown, options: Partial<RunOptions> & { maxBytes?: number }): Promise<Json> {
+    const { stallMs = PEER_STALL_TIMEOUT_MS, maxBytes, signal } = options;
+    return this.run(path, { stallMs, signal }, async (stall) => {
+      const headers = { "content-type": "application/json" };
+      const answer = await this.ask({ method: "POST", path, headers, body: JSON.stringify(value) }, stall, maxBytes);
+      if (answer.statusCode !== 200) throw this.errorOfAnswer(answer);
+      return this.jsonOf(path, answer.body.toString("utf8"));
+    });
+  }
+
+  private jsonOf(path: string, text: string): Json {
+    try {
+      return parseJsonObject(text);
+    } catch (error) {
+      throw new CaskError("PEER_FAILED", `the response of ${this.baseUrl}${path} is not JSON`, error);
+    }
+  }
+
+  /** Returns the size of the whole blob from the response. */
+  private sizeIn(answer: Answer, range: ByteRange | undefined): number {
+    const length = wholeNumber(header(answer, "content-length"));
+    const total = range ? totalOf(range, header(answer, "content-range")) : length;
+    if (length !== null && total !== null && (!range || length === range.end - range.start + 1)) return total;
+    destroyQuietly(answer);
+    throw new CaskError("PEER_FAILED", `${this.baseUrl} responded without a length, or with another range`);
+  }
+
+  private errorOf(statusCode: number, body: string): CaskError {
+    const { code, message } = errorIn(body);
+    return this.refusal({ code, message: `${statusCode}: ${message}` });
+  }
+
+  private errorOfAnswer({ statusCode, body }: WholeAnswer): CaskError {
+    return this.errorOf(statusCode, body.toString("utf8"));
+  }
+
+  /** Errors that concern the blob or the node keep their code. All others become PEER_FAILED. */
+  private refusal({ code, message }: { code: string; message: string }): CaskError {
+    const keptCodes: ErrorCode[] = [
+      "PRECONDITION_FAILED",
+      "DELETED",
+      "KEY_MISMATCH",
+      "KEY_COLLISION",
+      "READ_ONLY",
+      "NO_SPACE",
+      "WRONG_NODE",
+      "FORBIDDEN",
+    ];
+    const known = keptCodes.find((candidate) => candidate === code);
+    return new PeerRefusal(known ?? "PEER_FAILED", `${this.baseUrl} answered ${message}`, code);
+  }
+}
+
+/** The size in a `Content-Range` header, or null if it is for another range. */
+function totalOf({ start, end }: ByteRange, contentRange: string): number | null {
+  const [range, total] = contentRange.split("/");
+  return range === `bytes ${start}-${end}` ? wholeNumber(total) : null;
+}

@@ -1,0 +1,117 @@
+import type { EncryptedBackup } from "../../../api/schemas/backup.ts";
+import type { ContinuousBackupStatus } from "../../../api/schemas/continuous-backup.ts";
+import type { MainPortContexts } from "../../../api/serving/context.ts";
+import { Worker } from "../../../core/async/worker.ts";
+import type { ClusterView } from "../../../dht/cluster/cluster-view.ts";
+import type { MetadataStore } from "../../../model/metadata/store/metadata-store.ts";
+import type { NodeParts } from "../parts.ts";
+import { hasSeenKey, overdueAfterMs, PROGRESS, type Progress, statusOf } from "./progress.ts";
+import { RunnerProcess } from "./runner-process.ts";
+import { isOnSameDevice } from "./same-device.ts";
+import { BackupScheduler } from "./scheduler.ts";
+
+/** A round begins at most this late. */
+const STEP_MAX_MS = 1_000;
+
+export interface ContinuousBackup {
+  status(): ContinuousBackupStatus | null;
+  encryptedBackup(): EncryptedBackup | undefined;
+  /** Without CASK_BACKUP, there are none. */
+  readonly workers: readonly Worker[];
+  stop(): Promise<void>;
+}
+
+/** Builds the parts for CASK_BACKUP. `contexts` is called only after the start. */
+export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPortContexts): ContinuousBackup {
+  const { config, metastore, objectLayer, members, clock, random, log } = parts;
+  const setting = config.CASK_BACKUP;
+  if (!setting) {
+    const status = () => {
+      const progress = progressOfPeers(metastore, members.cluster.view());
+      return progress && statusOf(progress, metastore.clock.wallMs());
+    };
+    const encryptedBackup = () => {
+      const progress = progressOfPeers(metastore, members.cluster.view());
+      return progress?.isEncrypted ? { target: progress.target, hasSeenKey: hasSeenKey(progress) } : undefined;
+    };
+    return { status, encryptedBackup, workers: [], stop: async () => undefined };
+  }
+
+  let sharesDevice = false;
+  void checkDevice(parts, setting.target).then((isSame) => {
+    sharesDevice = isSame;
+  });
+  const handlerFor = async (token: string) => {
+    const { backupSourceHandler } = await import("../../../api/main/backup-source.ts");
+    return backupSourceHandler(contexts(), token);
+  };
+  const hasPassword = config.CASK_BACKUP_PASSWORD !== undefined;
+  const scheduler = new BackupScheduler({
+    setting,
+    hasPassword,
+    url: config.CASK_BASE_URL,
+    runner: new RunnerProcess({
+      setting,
+      password: config.CASK_BACKUP_PASSWORD,
+      authoritiesPath: config.CASK_SSL_CA,
+      handlerFor,
+      clock,
+      random,
+      log,
+    }),
+    metastore,
+    replicator: objectLayer.replicator,
+    view: () => members.cluster.view(),
+    clock,
+    log,
+  });
+  const worker = new Worker({
+    name: "backup",
+    intervalMs: Math.min(setting.everyMs / 4, STEP_MAX_MS),
+    step: () => scheduler.step().then(() => "idle"),
+    clock,
+    random,
+    log,
+  });
+  return {
+    status: () => ({ ...scheduler.status(), ...(sharesDevice && { same_device: true }) }),
+    encryptedBackup() {
+      const { target, runner, encrypted } = scheduler.status();
+      const isEncryptedByPeer = encrypted && runner !== config.CASK_BASE_URL;
+      return hasPassword || isEncryptedByPeer ? { target, hasSeenKey: scheduler.hasSeenKey() } : undefined;
+    },
+    workers: [worker],
+    async stop() {
+      await worker.stop();
+      await scheduler.stop();
+    },
+  };
+}
+
+/** Returns whether the target is on the device of this node's data, and warns if so. */
+async function checkDevice({ config, log }: NodeParts, target: string): Promise<boolean> {
+  const { CASK_BACKEND: backend, CASK_DISK_BACKEND_ROOT: dataFolder } = config;
+  if (backend !== "disk" || target.startsWith("s3://")) return false;
+  if (!(await isOnSameDevice(dataFolder, target).catch(() => false))) return false;
+  log.warn(
+    {},
+    `CASK_BACKUP: ${target} is on the same device as the data in ${dataFolder}, so one failure would destroy both. Mount another disk there, or back up to a bucket`,
+  );
+  return true;
+}
+
+/**
+ * A node without the setting shows another node's backup. If that node runs but has stopped renewing it, it was
+ * switched off.
+ */
+function progressOfPeers({ records, clock }: MetadataStore, view: ClusterView): Progress | null {
+  const nowMs = clock.wallMs();
+  const isActive = (progress: Progress) => {
+    const runner = progress.runner && view.node(progress.runner.uuid);
+    if (!runner || runner.uuid === view.self) return false;
+    return !runner.live || Math.abs(nowMs - progress.renewedMs) < overdueAfterMs(progress);
+  };
+  const all = records.list(PROGRESS).flatMap(([, record]) => (record.state === "present" ? record.value.progress : []));
+  const [latest] = all.sort((a, b) => b.renewedMs - a.renewedMs);
+  return latest && isActive(latest) ? latest : null;
+}

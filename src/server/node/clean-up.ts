@@ -1,0 +1,16 @@
+import type { Uses } from "../../model/objects/services.ts";
+import { CollectedBlobs } from "../../model/objects/standalone/clean-up/collected-blobs.ts";
+import { CleanUpCoordinator } from "../../model/objects/standalone/clean-up/coordinator.ts";
+import { Participant, type ParticipantOptions } from "../../model/objects/standalone/clean-up/participant.ts";
+import { RunNumbers } from "../../model/objects/standalone/clean-up/run-numbers.ts";
+
+export type CleanUp = ReturnType<typeof buildCleanUp>;
+
+/** The parts that delete unused standalone blobs. It must be built before the node fetches metadata from its peers. */
+export function buildCleanUp(services: Omit<ParticipantOptions, "runNumbers"> & Uses<"replicator">) {
+  const runNumbers = new RunNumbers(services);
+  const participant = new Participant({ ...services, runNumbers });
+  const coordinator = new CleanUpCoordinator({ ...services, runNumbers, participant });
+  const collected = new CollectedBlobs({ ...services, runNumbers, participant });
+  return { participant, coordinator, collected };
+}

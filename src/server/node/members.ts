@@ -1,0 +1,264 @@
+import type { Config } from "../../config/config.ts";
+import { digestKeys } from "../../core/access-key.ts";
+import { type CaskError, messageOf } from "../../core/errors.ts";
+import type { Metrics } from "../../core/metrics.ts";
+import { VERSION } from "../../core/version.ts";
+import { Cluster } from "../../dht/cluster/cluster.ts";
+import { Coordinator } from "../../dht/cluster/coordinator.ts";
+import { Departures } from "../../dht/cluster/departures.ts";
+import { assertNotDuplicate, markAsDuplicate } from "../../dht/cluster/duplicate-marker.ts";
+import { Forget } from "../../dht/cluster/forget.ts";
+import { hasMoved, withoutFormerAddresses } from "../../dht/cluster/former-addresses.ts";
+import { GossipMembers } from "../../dht/cluster/gossip-members.ts";
+import { Heartbeat } from "../../dht/cluster/heartbeat.ts";
+import { Join, nameOf, portOf } from "../../dht/cluster/join.ts";
+import type { KnownCluster, KnownMembers } from "../../dht/cluster/known-members.ts";
+import type { MembershipChange } from "../../dht/cluster/membership.ts";
+import { encodeMetadata } from "../../dht/cluster/metadata.ts";
+import { isOlderMember } from "../../dht/cluster/older-members.ts";
+import { Placements } from "../../dht/cluster/placements.ts";
+import { resolveHost } from "../../dht/gossip/own-endpoint.ts";
+import { formatEndpoint } from "../../dht/gossip/wire/endpoint.ts";
+import type { PeerTrust } from "../../dht/peer/proof.ts";
+import { ALL_NODES, deriveNodeSecret } from "../../dht/peer/protocol.ts";
+import type { NodeDependencies } from "./dependencies.ts";
+import type { GossipPort } from "./machine.ts";
+import type { Replicas } from "./replicas.ts";
+
+export interface MembersInput {
+  readonly replicas: Replicas;
+  readonly knownMembers: KnownMembers;
+  readonly known: KnownCluster;
+  readonly metrics: Metrics;
+  readonly authorities: string[] | undefined;
+  /** Whether this node has objects or blobs. */
+  readonly hasData: () => boolean;
+}
+
+/** The cluster as this node knows it, and the parts that keep it up to date. */
+export type Members = Awaited<ReturnType<typeof buildMembers>>;
+
+export async function buildMembers(dependencies: Required<NodeDependencies>, input: MembersInput) {
+  const { config, machine, clock, random, log } = dependencies;
+  const { identity, writes } = input.replicas;
+  assertNotDuplicate(config.CASK_STATE_DIR, identity.uuid);
+  const isMoved = hasMoved(input.known.ownUrl, config.CASK_BASE_URL);
+  const known = isMoved ? { ...membersAfterMove(dependencies, input.known), movedMs: clock.wallMs() } : input.known;
+  const port = config.CASK_CLUSTER_SECRET === undefined ? null : await machine.bindGossipPort(config);
+  try {
+    // Without a secret, a random one ensures that no other node is accepted.
+    let nodeSecrets = (config.CASK_CLUSTER_SECRET ? secretsOf(config) : [random.hex(32)]).map(deriveNodeSecret);
+    const trust: PeerTrust = {
+      nodeSecret: () => nodeSecrets[0] as string,
+      isOlderMember: (baseUrl) => isOlderMember(baseUrl, cluster.members(), gossip?.gossip.members() ?? []),
+    };
+    const keyDigests = digestsOf(config);
+    const placements = await Placements.load(
+      config.CASK_STATE_DIR,
+      config.CASK_PLACEMENT === "table",
+      machine.fileSystem,
+    );
+    const cluster = buildCluster(dependencies, { ...input, known }, { trust, keyDigests, port, placements });
+    const client = machine.makeClient({ ...dependencies, ...trust, authorities: input.authorities });
+    const onRefused = (error: CaskError) => void stopAsDuplicate(dependencies, identity.uuid, error);
+    const onConflict = () => writes.noteConflict();
+    const onClusterId = (id: string) => machine.drive?.noteClusterId(id);
+    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused, onConflict, onClusterId, log });
+    const gossip = port && (await buildGossip(dependencies, { cluster, heartbeat, port }));
+    const forget = new Forget({ cluster, client, log });
+    return {
+      cluster,
+      placements,
+      coordinator: new Coordinator({
+        cluster,
+        placements,
+        graceMs: config.CASK_TRIM_GRACE,
+        makeTables: machine.makeTables,
+        clock,
+        log,
+      }),
+      heartbeat,
+      forget,
+      departures: new Departures({ cluster, heartbeat, forget, identity, clock, log }),
+      /** Null without CASK_CLUSTER_SECRET, or if CASK_GOSSIP_PORT is off: the node is on its own. */
+      gossip,
+      /** What this node accepts from other nodes in place of the cluster secrets. */
+      nodeSecrets: () => nodeSecrets,
+      /** Switches to the cluster secrets and access keys of the reloaded settings, and announces that by gossip. */
+      renewSecrets(now: Config) {
+        if (now.CASK_CLUSTER_SECRET !== undefined) nodeSecrets = secretsOf(now).map(deriveNodeSecret);
+        keyDigests.splice(0, keyDigests.length, ...digestsOf(now));
+        gossip?.gossip.renewSecrets(secretsOf(now));
+        gossip?.gossipMembers.announce();
+      },
+      async close() {
+        await cluster.stop();
+        await client.close();
+      },
+    };
+  } catch (error) {
+    await port?.transport.stop();
+    throw error;
+  }
+}
+
+function membersAfterMove({ config, machine, log }: Required<NodeDependencies>, known: KnownCluster): KnownCluster {
+  // A plain node may be set up without neighbors, and then has no other way back into its cluster.
+  if (config.CASK_NEIGHBORS.length === 0 && !machine.drive) return known;
+  if (known.members.length > 0) {
+    log.info({}, "this node has a new address, so it looks for its cluster only at the neighbors that it was given");
+  }
+  return { ...known, members: withoutFormerAddresses(known.members, config.CASK_NEIGHBORS.map(nameOf)) };
+}
+
+async function stopAsDuplicate(dependencies: Required<NodeDependencies>, uuid: string, refusal: CaskError) {
+  const { config, machine, log, onFatal } = dependencies;
+  try {
+    await markAsDuplicate(machine.fileSystem, config.CASK_STATE_DIR, uuid);
+  } catch (error) {
+    log.error(
+      { err: error },
+      `could not record that this node is a duplicate. Do not start it again: ${messageOf(error)}`,
+    );
+  }
+  onFatal(refusal);
+}
+
+interface ClusterDependencies {
+  readonly trust: PeerTrust;
+  /** Updated in place. */
+  readonly keyDigests: readonly string[];
+  readonly port: GossipPort | null;
+  readonly placements: Placements;
+}
+
+function buildCluster(
+  dependencies: Required<NodeDependencies>,
+  { replicas, knownMembers, known, metrics, authorities, hasData }: MembersInput,
+  { trust, keyDigests, port, placements }: ClusterDependencies,
+): Cluster {
+  const { config, clock, random, log } = dependencies;
+  const { identity, writes, localPeer } = replicas;
+  const { drive } = dependencies.machine;
+  return new Cluster({
+    ...dependencies.wiring.cluster,
+    self: {
+      uuid: identity.uuid,
+      base_url: config.CASK_BASE_URL,
+      store: localPeer.store,
+      version: VERSION,
+      gives_proof: true,
+      start_nonce: random.hex(8),
+      started_ms: clock.wallMs(),
+      points: config.CASK_VNODES,
+      zone: config.CASK_ZONE ?? "",
+      gossip_address: port ? formatEndpoint(port.endpoint) : "",
+      machine: drive?.attributes.machine,
+      mount_depth: drive?.attributes.mountDepth,
+      bind_depth: drive?.attributes.bindDepth,
+      moved_ms: known.movedMs,
+    },
+    accessKeys: keyDigests,
+    state: () => ({
+      writeable: writes.isWriteable,
+      incomplete: identity.incomplete,
+      draining: writes.isDraining,
+      drained: identity.isDrained || undefined,
+      free_bytes: writes.freeBytes,
+      shortage: writes.shortage,
+      layout: drive?.layout,
+    }),
+    hasData,
+    placements,
+    settings: {
+      replication: config.CASK_REPLICATION,
+      maxReplication: config.CASK_MAX_REPLICATION,
+      writeQuorum: config.CASK_WRITE_QUORUM,
+    },
+    hasNeighbors: config.CASK_NEIGHBORS.length > 0,
+    awaitsPeers: drive === undefined && port !== null && needsPeers(config) && hasNoPast(known),
+    seeds: config.CASK_NEIGHBORS.map(nameOf),
+    ownPeer: localPeer,
+    repairGraceMs: config.CASK_REPAIR_GRACE,
+    makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, ...trust, authorities }),
+    known,
+    isNew: identity.isNew,
+    save: (changed) => knownMembers.save({ ...changed, ownUrl: config.CASK_BASE_URL, movedMs: known.movedMs }),
+    onChange: (change) => countChange(metrics, change),
+    clock,
+    log,
+  });
+}
+
+/**
+ * Whether the settings ask for more replicas than a node alone can store. The first node of a cluster may have no
+ * neighbors, and then only this tells it, after the loss of its disk, from a single new node.
+ */
+function needsPeers({ CASK_WRITE_QUORUM: quorum, CASK_REPLICATION: replication }: Config): boolean {
+  const fixedReplication = replication === ALL_NODES ? undefined : replication;
+  return (quorum ?? fixedReplication ?? 1) > 1;
+}
+
+/** Whether a node has neither met another one, nor been able to acknowledge uploads alone. */
+function hasNoPast({ members, forgotten, leastReplicas }: KnownCluster): boolean {
+  return members.length === 0 && forgotten.length === 0 && leastReplicas !== 1;
+}
+
+async function buildGossip(
+  { config, clock, random, log }: Required<NodeDependencies>,
+  { cluster, heartbeat, port }: { cluster: Cluster; heartbeat: Heartbeat; port: GossipPort },
+) {
+  const { CASK_GOSSIP_ENCRYPTION: encryption, CASK_GOSSIP_PROFILE: profile } = config;
+  const secretInClear = encryption === "true" ? undefined : config.CASK_CLUSTER_SECRET;
+  const metadata = () => encodeMetadata(cluster.nodeInfo(), secretInClear);
+  const { Gossip } = await import("../../dht/gossip/gossip.ts"); // a lone node never loads it
+  const gossip = new Gossip({
+    name: cluster.uuid,
+    ...port,
+    profile,
+    encryption,
+    secrets: secretsOf(config),
+    metadata,
+    clock,
+    random,
+    log,
+  });
+  const wantsSecretInClear = encryption === "false";
+  const gossipMembers = new GossipMembers({
+    cluster,
+    heartbeat,
+    gossip,
+    metadata,
+    secretInClear,
+    wantsSecretInClear,
+    clock,
+    log,
+  });
+  const join = new Join({
+    seeds: config.CASK_NEIGHBORS,
+    cluster,
+    heartbeat,
+    gossip,
+    gossipMembers,
+    // Without encryption, gossip would show the secret to whoever is at a guessed port.
+    gossipPortOffset: encryption === "true" ? port.endpoint.port - portOf(config.CASK_BASE_URL) : undefined,
+    resolve: resolveHost,
+    clock,
+    log,
+  });
+  return { gossip, gossipMembers, join };
+}
+
+/** The secrets that this node accepts. It uses the first one. */
+export function secretsOf(config: Pick<Config, "CASK_CLUSTER_SECRET" | "CASK_CLUSTER_SECRET_OLD">): string[] {
+  return [config.CASK_CLUSTER_SECRET, config.CASK_CLUSTER_SECRET_OLD].filter((secret) => secret !== undefined);
+}
+
+function digestsOf(config: Config): string[] {
+  return secretsOf(config).map((secret) => digestKeys(config.CASK_ACCESS_KEYS, secret));
+}
+
+function countChange(metrics: Metrics, change: MembershipChange): void {
+  if (change.to === "alive" && change.from !== "suspect") metrics.joins.inc();
+  if (change.to === "left" || change.to === "dead") metrics.leaves.inc();
+}

@@ -1,0 +1,89 @@
+import { messageOf } from "../../core/errors.ts";
+import type { Metrics } from "../../core/metrics.ts";
+import { Identity } from "../../dht/cluster/identity.ts";
+import { RepairQueue } from "../../dht/repair/repair-queue.ts";
+import { ReplicaGaps } from "../../dht/repair/replica-gaps.ts";
+import { LocalPeer } from "../../dht/replica/local-peer.ts";
+import { WriteState } from "../../dht/replica/write-state.ts";
+import { Inventory } from "../../dht/storage/inventory.ts";
+import type { OpenedBackend } from "../../dht/storage/open.ts";
+import type { MetadataStore } from "../../model/metadata/store/metadata-store.ts";
+import type { NodeDependencies } from "./dependencies.ts";
+
+/** This node's replicas. Needs no other node. */
+export type Replicas = Awaited<ReturnType<typeof buildReplicas>>;
+
+/** `isAlone`: this node has no neighbors and knows no other node. */
+export async function buildReplicas(
+  { config, machine, wiring, clock, random, log }: Required<NodeDependencies>,
+  { backend: inner, segments }: OpenedBackend,
+  {
+    isAlone,
+    metrics,
+    metastore,
+  }: {
+    isAlone: boolean;
+    metrics: Metrics;
+    metastore: Pick<MetadataStore, "deletionOf" | "tombstoneOf" | "write" | "backlog" | "room">;
+  },
+) {
+  const backend = new Inventory({ ...wiring.inventory, inner, known: segments?.known, pause: machine.pause });
+  const identity = await Identity.load({
+    ...wiring.identity,
+    stateFolder: config.CASK_STATE_DIR,
+    configuredUuid: config.CASK_UUID,
+    store: backend.store,
+    isAlone,
+    isVolatile: config.CASK_BACKEND === "memory",
+    files: machine.fileSystem,
+    random,
+  });
+  if (segments?.hasLost) {
+    try {
+      // Blobs missing on this node may have been lost until it was compared with the others.
+      await identity.markIncomplete();
+      await segments.noteLoss();
+    } catch (error) {
+      // The node must still serve what it has. The next start detects the loss again.
+      log.error({ err: error }, `could not save that blobs were lost: ${messageOf(error)}`);
+    }
+  }
+  const { CASK_KEEP_FREE: keepFreeBytes, CASK_WRITEABLE: writeable } = config;
+  const isDraining = () => identity.drainingSinceMs !== null;
+  const { backlog, room: metadata } = metastore;
+  const reservedBytes = () => Math.max(backlog.reservedBytes, metadata.wantedBytes);
+  const writes = new WriteState({
+    ...wiring.writes,
+    backend,
+    isInBucket: config.CASK_BACKEND === "s3",
+    keepFreeBytes,
+    writeable,
+    isDraining,
+    reservedBytes,
+    metadata,
+    clock,
+    log,
+  });
+  await writes.look(); // the first announcement needs the free space
+  const queue = new RepairQueue(wiring.repairQueue);
+  const gaps = new ReplicaGaps(clock);
+  const localPeer = new LocalPeer({
+    uuid: identity.uuid,
+    backend,
+    isIncomplete: () => identity.incomplete,
+    writes,
+    onQuarantined: (key) => {
+      metrics.quarantines.inc();
+      queue.add(key, 1); // the number of good replicas is unknown and may be low
+    },
+    deletionOf: (key) => metastore.deletionOf(key),
+    tombstoneOf: (key) => metastore.tombstoneOf(key),
+    onStoredAgain: (key) =>
+      void metastore.write("removeTombstones", [key]).catch((error: unknown) => {
+        log.warn({ key, err: error }, `could not note that a collected blob was stored again: ${messageOf(error)}`);
+      }),
+    clock,
+    log,
+  });
+  return { backend, identity, writes, queue, gaps, localPeer };
+}

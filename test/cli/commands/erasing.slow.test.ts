@@ -1,0 +1,103 @@
+/** What `cask rm`, `cask purge` and `cask backup erase` ask, say and refuse. */
+import { join } from "node:path";
+import { program } from "../../../src/cli/commands/program.ts";
+import { Terminal } from "../../../src/cli/commands/terminal.ts";
+import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+
+jest.setTimeout(60_000);
+
+const headers = { authorization: "Bearer secret-of-boss" };
+const folders = new TemporaryFolders();
+const nodes: StartedNode[] = [];
+let url: string;
+let target: string;
+
+async function startCluster(): Promise<void> {
+  const node = await startNode({
+    CASK_CLUSTER_SECRET: "a secret for tests",
+    CASK_GOSSIP_PORT: "0",
+    CASK_ACCESS_KEYS: "boss:secret-of-boss:admin",
+  });
+  nodes.push(node);
+  url = node.url;
+}
+
+beforeEach(async () => {
+  await startCluster();
+  target = join(await folders.make(), "backup");
+});
+afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop())));
+afterAll(() => folders.removeAll());
+
+/** Returns what the command prints, and its exit code unless that is 0. */
+async function cask(...args: string[]): Promise<string> {
+  const lines: string[] = [];
+  jest.spyOn(Terminal.prototype, "note").mockImplementation((text) => void lines.push(...[text].flat()));
+  jest.spyOn(Terminal.prototype, "result").mockImplementation(async (_json, text) => void lines.push(...[text].flat()));
+  await program({ CASK_URL: url, CASK_TOKEN: "secret-of-boss" }).parseAsync(args, { from: "user" });
+  if (process.exitCode) lines.push(`exit ${process.exitCode}`);
+  process.exitCode = undefined;
+  return lines.join("\n");
+}
+
+async function put(place: string, body: string): Promise<void> {
+  expect((await fetch(`${url}/files/${place}`, { method: "PUT", headers, body })).ok).toBe(true);
+}
+
+test("no command takes 40 hexadecimal digits without sha1: for a hash", async () => {
+  const { key } = (await (await fetch(url, { method: "POST", headers, body: "in use" })).json()) as { key: string };
+  const digits = key.slice("sha1:".length);
+  await cask("backup", target);
+  await expect(cask("rm", digits)).rejects.toThrow(`did you mean ${key}?`);
+  expect(await cask("purge", digits, "--yes")).toContain(`did you mean ${key}?`);
+  expect(await cask("backup", "erase", target, digits, "--yes")).toContain(`did you mean ${key}?); deleted 0 contents`);
+  expect((await fetch(`${url}/file/${key}/`, { method: "HEAD", headers })).status).toBe(200);
+});
+
+test("cask purge refuses --yes without a place", async () => {
+  await put("docs/draft", "deleted by mistake");
+  await cask("rm", "docs/draft");
+  await expect(cask("purge", "--yes")).rejects.toThrow("--yes needs a place");
+  await cask("undelete", "docs/draft");
+});
+
+test("cask purge warns that an erasure from the backup also removes what it has kept", async () => {
+  await put("docs/env", "a secret");
+  await put("docs/page", "a page");
+  await cask("rm", "docs/env");
+  expect(await cask("purge", "docs/", "--yes")).toContain("also removes the current and noncurrent versions");
+  const ofOneKey = await cask("purge", "docs/env", "--yes");
+  expect(ofOneKey).not.toContain("WARNING");
+  expect(ofOneKey).toContain("unfinished multipart upload");
+});
+
+test("cask purge says that it erases what is left of a blob without a ban", async () => {
+  expect(await cask("purge", `sha1:${"0".repeat(40)}`, "--yes")).toContain("erased any bytes that were left of it");
+});
+
+test("cask backup erase has the counts of all clusters in its question and its result", async () => {
+  await put("docs/env", "a secret");
+  await put("docs/page", "a page");
+  await cask("backup", target);
+  await put("docs/env", "no secret");
+  await cask("backup", target);
+  await startCluster();
+  await put("docs/other", "of another cluster");
+  await cask("backup", target);
+
+  const counts = "4 versions of 3 keys, with 3 in the newest states of the target's 2 clusters";
+  const confirm = jest.spyOn(Terminal.prototype, "confirm").mockResolvedValueOnce(false).mockResolvedValueOnce(true);
+  await expect(cask("backup", "erase", target, "docs/")).rejects.toThrow("nothing was erased");
+  expect(confirm).toHaveBeenCalledWith(expect.stringContaining(counts));
+  expect(await cask("backup", "erase", target, "docs/")).toContain(counts);
+});
+
+test("cask backup erase names a key with the same bytes beforehand, and exits with 1", async () => {
+  await put("docs/env", "a secret");
+  await put("docs/copy", "a secret");
+  await cask("backup", target);
+  const said = await cask("backup", "erase", target, "docs/env", "--yes");
+  expect(said).toMatch(/^the same bytes will stay in the backup for\n {2}docs\/copy\nremoved docs\/env/);
+  expect(said).toMatch(/exit 1$/);
+});

@@ -1,0 +1,70 @@
+import { type AccessKey, digestKeys, NO_KEYS } from "../../../src/core/access-key.ts";
+import { compareKeys } from "../../../src/dht/cluster/key-comparison.ts";
+import type { Member, MemberState } from "../../../src/dht/cluster/membership.ts";
+import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
+
+const member = (uuid: string, access_keys: string, state: MemberState = "alive"): Member => ({
+  nodeInfo: nodeInfoOf(uuid, { base_url: `http://${uuid}`, access_keys }),
+  state,
+  stateSinceMs: 0,
+  knownStore: "",
+  isMet: true,
+});
+const A = member("a", "aa");
+const B = member("b", "aa");
+const NONE = member("none", NO_KEYS);
+const OLD = member("old", "");
+
+describe("a node without access keys", () => {
+  test.each([
+    ["the other node has some", [A]],
+    ["most nodes have some", [A, B, NONE]],
+    ["most nodes have some, but are down", [{ ...A, state: "dead" as const }, B, NONE]],
+    ["the nodes with keys were stopped", [{ ...A, state: "left" as const }]],
+    ["the only node that reports its keys has some", [A, OLD, OLD]],
+  ])("closes if %s", (_when, members) => {
+    expect(compareKeys([NO_KEYS], members).closedBecause).toMatch(/^this node has no access keys, but http:\/\/a/);
+  });
+
+  test.each([
+    ["no node has any", [NONE, OLD], 0],
+    ["keys are introduced on the first of three nodes", [A, NONE], 1],
+  ])("stays open if %s", (_when, members, notices) => {
+    const { closedBecause, differing } = compareKeys([NO_KEYS], members);
+    expect(closedBecause).toBeNull();
+    expect(differing.length).toEqual(notices);
+  });
+});
+
+test("a node with keys names nodes with others or none, and stays open", () => {
+  const { closedBecause, differing } = compareKeys(["aa", "bb"], [A, member("b", "bb"), member("c", "cc"), NONE, OLD]);
+  expect(closedBecause).toBeNull();
+  expect(differing).toEqual([
+    expect.stringMatching(/^http:\/\/c has different access keys/),
+    expect.stringMatching(/^http:\/\/none has no access keys/),
+  ]);
+});
+
+test("the digest depends on the secret and on each key, not on their order", () => {
+  const key = (name: string, bucket: string | null): AccessKey => ({
+    name,
+    secret: "s",
+    right: "read",
+    buckets: bucket === null ? null : [bucket],
+  });
+  const digests = [
+    digestKeys([key("a", null), key("b", null)], "secret"),
+    digestKeys([key("b", null), key("a", null)], "secret"),
+    digestKeys([key("a", null), key("b", "docs")], "secret"),
+    digestKeys([key("a", null), key("b", null)], "other"),
+    digestKeys([], "secret"),
+  ];
+  expect(digests[0]).toBe(digests[1]);
+  expect(new Set(digests).size).toBe(4);
+  for (const digest of digests) expect(digest.length).toBeLessThanOrEqual(2);
+});
+
+test("a node without a digest compares nothing, and a tie of four leaves a node open", () => {
+  expect(compareKeys([], [A])).toEqual({ closedBecause: null, differing: [] });
+  expect(compareKeys([NO_KEYS], [A, B, NONE, NONE]).closedBecause).toBeNull();
+});

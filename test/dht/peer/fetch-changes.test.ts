@@ -1,0 +1,59 @@
+import type { ServerResponse } from "node:http";
+import { PEER_STALL_TIMEOUT_MS } from "../../../src/core/limits.ts";
+import type { ChangesPart } from "../../../src/dht/peer/replication-protocol.ts";
+import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { HEADER } from "../../support/metadata/header.ts";
+import { answer, error, OtherNode, UUID, until } from "../../support/processes/other-node.ts";
+
+const other = new OtherNode();
+const request = { member: "this-node", seen: {}, wallMs: 0, lacksNames: false, header: HEADER };
+const PART = `${JSON.stringify({ versions: [] })}\n`;
+
+/** Begins a response without an end. */
+function begin(res: ServerResponse): void {
+  res.writeHead(200, { "x-cask-node": UUID }).write(PART);
+}
+
+async function count(parts: AsyncIterable<ChangesPart>, whenStored = async () => undefined as unknown) {
+  let received = 0;
+  for await (const _part of parts) {
+    received++;
+    await whenStored();
+  }
+  return received;
+}
+
+test("the list of changed names may take any time to store, but not to arrive", async () => {
+  const clock = new ManualClock();
+  let response: ServerResponse | undefined;
+  other.handler = (_req, res) => {
+    response = res;
+    begin(res);
+  };
+  let stored = 0;
+  const fetched = other.peer(clock).fetchChanges(request, (parts) =>
+    count(parts, async () => {
+      await clock.advance(10 * PEER_STALL_TIMEOUT_MS); // a slow disk
+      if (++stored === 1) response?.write(PART);
+    }),
+  );
+  const late = expect(fetched).rejects.toMatchObject({ code: "PEER_SLOW" });
+  await until(() => stored === 2);
+  await clock.advance(PEER_STALL_TIMEOUT_MS);
+  await late;
+});
+
+test("the list of changed names is complete, or an error", async () => {
+  const fetched = () => other.peer().fetchChanges(request, (parts) => count(parts));
+  other.handler = (_req, res) => answer(res, 200, {}, PART.repeat(3));
+  expect(await fetched()).toBe(3);
+  other.handler = (_req, res) => error(res, 403, "FORBIDDEN");
+  await expect(fetched()).rejects.toMatchObject({ code: "FORBIDDEN" });
+  other.handler = (_req, res) => answer(res, 200, {}, `${PART}<html>`);
+  await expect(fetched()).rejects.toMatchObject({ code: "PEER_FAILED" });
+  other.handler = (_req, res) => {
+    begin(res);
+    setImmediate(() => res.destroy());
+  };
+  await expect(fetched()).rejects.toMatchObject({ code: "PEER_FAILED" });
+});

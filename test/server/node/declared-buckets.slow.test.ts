@@ -1,0 +1,183 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { CaskError } from "../../../src/core/errors.ts";
+import { FOUND_WITHIN_MS } from "../../../src/dht/cluster/join.ts";
+import { DeclaredBuckets } from "../../../src/server/node/declared-buckets.ts";
+import { startNode } from "../../../src/server/node/start-node.ts";
+import { allow, forEverybody } from "../../support/access/policies.ts";
+import { spyLog, stub } from "../../support/fakes/stub.ts";
+import { startNodes } from "../../support/processes/local-nodes.ts";
+import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { textsIn } from "../../support/s3/node-with-keys.ts";
+import { sendSigned } from "../../support/s3/signed-request.ts";
+
+const folders = new TemporaryFolders();
+afterAll(() => folders.removeAll());
+
+async function start(folder: string, settings: Record<string, string>) {
+  const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: folder, CASK_STATE_DIR: folder, CASK_KEEP_FREE: "0" };
+  const node = await startNode({ ...disk, CASK_S3_API_PORT: "0", CASK_ADMIN_KEY: "boss:a-secret", ...settings });
+  const send = (method: string, path: string, body = "") =>
+    sendSigned(node.s3Url, { method, path, body, headers: {} }, { name: "boss", secret: "a-secret" });
+  const statusesOf = (...paths: string[]) =>
+    Promise.all(paths.map(async (path) => (await fetch(node.s3Url + path)).status));
+  return { ...node, send, statusesOf };
+}
+
+test("a start creates what is missing, keeps only the declared folders open, and deletes nothing", async () => {
+  const folder = await folders.make();
+  let node = await start(folder, { CASK_BUCKETS: "plain", CASK_PUBLIC_FOLDERS: "site/img" });
+  try {
+    const paths = ["/plain/a", "/site/img/a", "/site/img-private", "/site/docs/a"];
+    for (const path of paths) expect((await node.send("PUT", path)).status).toBe(200);
+    expect(await node.statusesOf(...paths, "/site?prefix=img/")).toEqual([403, 200, 403, 403, 403]);
+    for (const _ of ["adds", "has nothing to add"]) {
+      await node.stop();
+      node = await start(folder, { CASK_BUCKETS: "later", CASK_PUBLIC_FOLDERS: "site/docs:download" });
+      expect(textsIn(await node.send("GET", "/"), "Name")).toEqual(["later", "plain", "site"]);
+      expect(await node.statusesOf(...paths, "/site?prefix=docs/")).toEqual([403, 403, 403, 200, 200]);
+      expect(JSON.parse((await node.send("GET", "/site?policy")).body).Statement).toHaveLength(3);
+    }
+    await node.stop();
+    node = await start(folder, {});
+    expect(await node.statusesOf(...paths)).toEqual([403, 403, 403, 403]);
+    expect((await node.send("GET", "/site/docs/a")).status).toBe(200);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("a folder that leaves the setting is taken out of statements that a client has merged", async () => {
+  const folder = await folders.make();
+  const settings = { CASK_PUBLIC_FOLDERS: "site/declared:download" };
+  let node = await start(folder, settings);
+  try {
+    for (const path of ["/site/declared/a", "/site/own/a"]) await node.send("PUT", path);
+    const prefixes = { StringEquals: { "s3:prefix": ["declared/", "own/"] } };
+    const merged = forEverybody(
+      allow("GetBucketLocation", "site"),
+      allow("ListBucket", "site", prefixes),
+      allow("GetObject", "site/declared/* site/own/*"),
+    );
+    expect((await node.send("PUT", "/site?policy", merged)).status).toBe(204);
+    const paths = ["/site/declared/a", "/site?prefix=declared/", "/site/own/a", "/site?prefix=own/"];
+    await node.stop();
+    node = await start(folder, settings);
+    expect(await node.statusesOf(...paths)).toEqual([200, 200, 200, 200]);
+    await node.stop();
+    node = await start(folder, {});
+    expect(await node.statusesOf(...paths)).toEqual([403, 403, 200, 200]);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("an initial bucket that was deleted stays deleted after a restart", async () => {
+  const folder = await folders.make();
+  const settings = { CASK_INITIAL_BUCKETS: "once,always", CASK_BUCKETS: "always" };
+  let node = await start(folder, settings);
+  try {
+    for (const path of ["/once", "/always"]) expect((await node.send("DELETE", path)).status).toBe(204);
+    await node.stop();
+    node = await start(folder, settings);
+    expect(textsIn(await node.send("GET", "/"), "Name")).toEqual(["always"]);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("an initially public bucket that was made private stays so after a restart", async () => {
+  const folder = await folders.make();
+  const settings = { CASK_INITIAL_PUBLIC_FOLDERS: "assets:download" };
+  let node = await start(folder, settings);
+  try {
+    await node.send("PUT", "/assets/a");
+    expect(await node.statusesOf("/assets/a")).toEqual([200]);
+    await node.send("DELETE", "/assets?policy");
+    await node.stop();
+    node = await start(folder, settings);
+    expect(await node.statusesOf("/assets/a")).toEqual([403]);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("each node of a cluster has the buckets when it is ready", async () => {
+  const nodes = await startNodes(3, { CASK_BUCKETS: "declared", CASK_S3_API_PORT: "0" });
+  try {
+    await fetch(nodes[0]?.url ?? "", { method: "POST", body: "data, which ends the search for a cluster" });
+    for (const { url, s3Url } of nodes) {
+      while (!(await fetch(`${url}/readyz`)).ok) await sleep(20);
+      expect((await fetch(`${s3Url}/declared`)).status).toBe(200);
+    }
+  } finally {
+    await Promise.all(nodes.map((node) => node.stop()));
+  }
+});
+
+function member({ joined = true, isComplete = true, has_data = false, settings = {}, names = ["site"] }) {
+  const time = { ms: 0 };
+  const set = jest.fn();
+  const log = spyLog();
+  const declared = new DeclaredBuckets(
+    stub({
+      config: {
+        CASK_BUCKETS: [],
+        CASK_INITIAL_BUCKETS: [],
+        CASK_INITIAL_PUBLIC_FOLDERS: [],
+        CASK_PUBLIC_FOLDERS: names.map((bucket) => ({ bucket, prefix: "", mode: "read" })),
+      },
+      cluster: { joined, nodeInfo: () => ({ has_data }) },
+      hasGossip: true,
+      replicator: { provides: () => isComplete, read: async (query: () => unknown) => query(), write: jest.fn() },
+      metastore: { records: { allKeys: () => [], get: () => ({ state: "absent" }) } },
+      objects: {
+        buckets: {
+          assertIntact: jest.fn(),
+          exists: () => false,
+          deleted: { named: () => [] },
+          settings: () => settings,
+        },
+        bucketRequests: { set },
+      },
+      clock: { nowMs: () => time.ms, wallMs: () => 1 },
+      log,
+    }),
+  );
+  return { declared, time, set, log };
+}
+
+test.each([
+  [{}, FOUND_WITHIN_MS - 1, 0],
+  [{}, FOUND_WITHIN_MS, 1],
+  [{ has_data: true }, 0, 1],
+  [{ joined: false }, FOUND_WITHIN_MS, 0],
+  [{ has_data: true, isComplete: false }, FOUND_WITHIN_MS, 0],
+])("a node creates nothing before it knows its cluster: %j after %i ms", async (state, ms, count) => {
+  const { declared, time, set } = member(state);
+  time.ms = ms;
+  await declared.step();
+  expect(set.mock.calls.length).toEqual(count);
+  expect(declared.areAwaited).toEqual(count === 0);
+});
+
+test("a change that fails is repeated, and delays readiness only for a time", async () => {
+  const { declared, time, set } = member({ has_data: true });
+  set.mockRejectedValueOnce(new CaskError("TOO_FEW_COPIES", "a node is down"));
+  await declared.step();
+  time.ms = 30_000;
+  expect(declared.isDone).toBe(false);
+  expect(declared.areAwaited).toBe(false);
+  await declared.step();
+  expect(declared.isDone).toBe(true);
+});
+
+test("a bucket whose policy is refused is created, and stays private", async () => {
+  const { declared, set, log } = member({
+    has_data: true,
+    settings: { publicAccessBlock: { BlockPublicPolicy: true } },
+  });
+  expect(await declared.step()).toBe("idle");
+  const basedOn = { publicAccessBlock: { BlockPublicPolicy: true } };
+  expect(set.mock.calls).toEqual([["site", { createdMs: 1 }, { yields: true, basedOn }]]);
+  expect(log.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining("BlockPublicPolicy"));
+});
