@@ -6,8 +6,8 @@ import { build, stop } from "esbuild";
 
 const FOLDER = "dist/bundles";
 
-/** @type {typeof import("../src/core/program-files.ts")} */
-const { BACKGROUND_PROGRAMS, MAIN_PROGRAMS, bundleName } = await importBuilt("core/program-files.js");
+/** @type {typeof import("../src/core/runtime/program-files.ts")} */
+const { BACKGROUND_PROGRAMS, MAIN_PROGRAMS, bundleName } = await importBuilt("core/runtime/program-files.js");
 
 /** These packages are loaded from node_modules, when they are first needed. */
 const EXTERNAL = [
@@ -20,7 +20,7 @@ const EXTERNAL = [
   "@smithy/core/config",
 ];
 
-/** Matches a call of `late` in src/core/late.ts, up to the name of the package. */
+/** Matches a call of `late` in src/core/runtime/late.ts, up to the name of the package. */
 const LATE_CALL = /\blate<[^>]+>\(("[^"]+")/g;
 
 /** @type {import("esbuild").Plugin} */
@@ -105,18 +105,19 @@ const { metafile } = await build({
   plugins: [ownSource],
   // Code from a compile cache can't call import(), so it calls require().
   supported: { "dynamic-import": false },
-  // CommonJS has no import.meta. src/core/program-files.ts finds all other files from this URL.
-  define: { "import.meta.url": "bundleUrl" },
+  // CommonJS has no import.meta. src/core/runtime/program-files.ts finds all other files from this URL.
+  define: { "import.meta.url": "programFilesUrl" },
   banner: {
     js: `// LICENSES.txt has the licenses of the packages in this file.
-"use strict"; const bundleUrl = require("node:url").pathToFileURL(__filename).href;`,
+"use strict";
+const programFilesUrl = new URL("../core/runtime/program-files.js", require("node:url").pathToFileURL(__filename)).href;`,
   },
   logOverride: { "empty-import-meta": "error" },
   // Saves memory. Names are not shortened, for stack traces and profiles.
   minifyWhitespace: true,
   lineLimit: 200,
   legalComments: "external",
-  sourcemap: true, // for src/core/stack-traces.ts
+  sourcemap: true, // for src/core/runtime/stack-traces.ts
   sourcesContent: false,
   metafile: true,
 });
@@ -124,8 +125,8 @@ await stop(); // frees its memory for the next step
 writeFileSync(join(FOLDER, "LICENSES.txt"), licensesOf(Object.keys(metafile.inputs)));
 
 try {
-  /** @type {typeof import("../src/core/bundles.ts")} */
-  const { writeCompileCache } = await importBuilt("core/bundles.js");
+  /** @type {typeof import("../src/core/runtime/bundles.ts")} */
+  const { writeCompileCache } = await importBuilt("core/runtime/bundles.js");
   for (const program of MAIN_PROGRAMS) await writeCompileCache(program);
 } catch (error) {
   // The Node.js that builds cask may be too old to run it.

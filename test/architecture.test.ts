@@ -41,7 +41,7 @@ test.each([
   ],
   [
     "how rows and records are encoded",
-    /store\/(rows|record-rows|registers|checksum|predicates)\.ts|\b(isIntact|updatedDetails|publishedDetails)\(/,
+    /store\/(rows|record-rows|registers|format\/checksum|format\/predicates)\.ts|\b(isIntact|updatedDetails|publishedDetails)\(/,
   ],
   ["that details are JSON", /JSON\.(parse|stringify)\((\w+\.)*details\)/],
   ["how a row encodes its kind", /\bMARKER_SIZE\b|sizeBytes(: | [!=]== )(-\d|ABORTED|UNFINISHED)|\.sizeBytes (<|>=) 0/],

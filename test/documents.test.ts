@@ -129,7 +129,7 @@ test("the table of contents lists every page of the manual", () => {
 /** With quotes. */
 function metricNames(): ReadonlySet<string> {
   const source = [
-    "src/core/metrics.ts",
+    "src/api/serving/metrics.ts",
     "src/server/node/gauges.ts",
     "src/server/node/events.ts",
     "src/server/launch/machine-metrics.ts",

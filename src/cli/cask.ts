@@ -1,7 +1,7 @@
 #!/usr/bin/env node
-import "../core/check-node.ts";
-import { loadProgram } from "../core/bundles.ts";
-import { mapUncaughtErrors } from "../core/stack-traces.ts";
+import "../core/runtime/check-node.ts";
+import { loadProgram } from "../core/runtime/bundles.ts";
+import { mapUncaughtErrors } from "../core/runtime/stack-traces.ts";
 import { restartIfMemoryIsSmall } from "../server/launch/small-container.ts";
 
 mapUncaughtErrors();

@@ -12,7 +12,7 @@ import path from "node:path";
 import * as v from "valibot";
 import { systemCode } from "../core/errors.ts";
 import { count, type Parsed, text } from "../core/json.ts";
-import { mountEntryOf, mountPointsOfFstab } from "../core/mount-table.ts";
+import { mountEntryOf, mountPointsOfFstab } from "../core/system/mount-table.ts";
 import { cannotStartYet } from "./transient-refusal.ts";
 
 /** With this file in a folder, an operator says that the folder is meant to replace a drive. */

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
-import { networkShareOf, SHARE_REMEDY } from "../core/network-share.ts";
+import { networkShareOf, SHARE_REMEDY } from "../core/system/network-share.ts";
 import type { Config } from "./config.ts";
 import { assertMounted } from "./expected-mounts.ts";
 import { cannotStart } from "./minio/variables.ts";

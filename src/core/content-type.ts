@@ -1,4 +1,4 @@
-import { late } from "./late.ts";
+import { late } from "./runtime/late.ts";
 
 const mimeTypes = late<typeof import("mime-types")>("mime-types");
 

@@ -7,7 +7,7 @@ import { CaskError, messageOf, systemCode } from "./errors.ts";
 import { shortenKeys } from "./key.ts";
 import { LogRepeats } from "./log-repeats.ts";
 import { printable, printableJson } from "./printable.ts";
-import { withSourceLines } from "./stack-traces.ts";
+import { withSourceLines } from "./runtime/stack-traces.ts";
 
 /** Lines shown at `/log/`. */
 export const LOG_LINES_MAX_COUNT = 500;

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
-import { programFile } from "./program-files.ts";
+import { programFile } from "./runtime/program-files.ts";
 
 /** The version in package.json (a test keeps them equal). */
 export const VERSION = "0.10.0";

@@ -14,7 +14,6 @@ import { parseArgs } from "node:util";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { requestMetadata } from "../../src/cli/backup/cluster-lists.ts";
 import { contentPath } from "../../src/cli/backup/contents.ts";
-import { FolderTarget } from "../../src/cli/backup/folder-target.ts";
 import type { Saved } from "../../src/cli/backup/lines.ts";
 import { currentObjectsIn } from "../../src/cli/backup/listing.ts";
 import { savedFormOf } from "../../src/cli/backup/restoring/listed-objects.ts";
@@ -26,6 +25,7 @@ import {
   snapshotPath,
   writeSnapshot,
 } from "../../src/cli/backup/snapshot.ts";
+import { FolderTarget } from "../../src/cli/backup/targets/folder-target.ts";
 import { addObjects, BUCKETS, shapeOf } from "../support/aged/generator.ts";
 import { backupStatusOf, clientOf } from "../support/backup/offsite.ts";
 import { DAY_MS } from "../support/backup/site.ts";

@@ -1,6 +1,6 @@
 import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
-import { assertIntended } from "../../src/cli/backup/new-target.ts";
+import { assertIntended } from "../../src/cli/backup/targets/new-target.ts";
 import { readBackupSetting, targetLabel } from "../../src/config/backup-setting.ts";
 import { isOnSameDevice } from "../../src/server/node/backup/same-device.ts";
 import { MemoryTarget } from "../support/backup/memory-target.ts";

@@ -2,8 +2,8 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
 import type { ChangesPart, VersionRecord } from "../../src/dht/peer/replication-protocol.ts";
+import type { NewVersion } from "../../src/model/metadata/store/format/stored-row.ts";
 import { MetadataStore } from "../../src/model/metadata/store/metadata-store.ts";
-import type { NewVersion } from "../../src/model/metadata/store/stored-row.ts";
 import { noneSpared, unwired } from "../support/fakes/unwired.ts";
 
 /** What every directory must do. `open`: returns an empty one. */

@@ -477,7 +477,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: "names",
     edits: [
       {
-        file: "src/model/metadata/store/codec.ts",
+        file: "src/model/metadata/store/format/codec.ts",
         from: "stored.shownMs ?? timeOfId(id)",
         to: "timeOfId(id)",
       },

@@ -6,7 +6,7 @@ import { basename, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { lookup } from "mime-types";
 import { CaskError } from "../../core/errors.ts";
-import { programFile } from "../../core/program-files.ts";
+import { programFile } from "../../core/runtime/program-files.ts";
 import { needsContent } from "../http/transfer/preconditions.ts";
 
 const FOLDER = programFile("api/console/assets/");

@@ -3,7 +3,7 @@ import { hasCode } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
 import { withVersion } from "../../model/iam/policy/actions.ts";
 import { isDeleteMarker, type ObjectVersion, versionIdOf } from "../../model/metadata/object-version.ts";
-import { storedFormOf } from "../../model/metadata/store/codec.ts";
+import { storedFormOf } from "../../model/metadata/store/format/codec.ts";
 import { verdictOf } from "../access/caller.ts";
 import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { parseDate } from "../http/transfer/dates.ts";

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { XMLParser } from "fast-xml-parser";
-import { late } from "../../core/late.ts";
 import { KIB } from "../../core/limits.ts";
+import { late } from "../../core/runtime/late.ts";
 import { escapeHtml } from "../http/html.ts";
 import { notImplemented, S3Error } from "./errors.ts";
 

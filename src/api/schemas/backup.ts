@@ -6,7 +6,7 @@ import type { Lack } from "../../dht/repair/loss-search.ts";
 import type { BucketSettings } from "../../model/buckets/settings.ts";
 import type { SealedKey, SealedPolicy } from "../../model/iam/iam-records.ts";
 import type { Acl } from "../../model/metadata/object-version.ts";
-import type { ParsedRow } from "../../model/metadata/store/stored-row.ts";
+import type { ParsedRow } from "../../model/metadata/store/format/stored-row.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../../model/objects/restore.ts";
 import type { LostBlob } from "../../model/objects/standalone/lost-blobs.ts";
 

@@ -7,8 +7,8 @@ import { createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
 import { Semaphore } from "../../core/async/semaphore.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertRoomFor } from "../../core/memory/container.ts";
-import { programModule } from "../../core/program-files.ts";
 import type { Random } from "../../core/random.ts";
+import { programModule } from "../../core/runtime/program-files.ts";
 import { decodeDocument } from "../../core/text.ts";
 import { Thread } from "../../core/threads/thread.ts";
 

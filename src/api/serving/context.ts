@@ -4,9 +4,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import type { Worker } from "../../core/async/worker.ts";
 import type { Key } from "../../core/key.ts";
 import type { Logger, LogRing } from "../../core/log.ts";
-import type { Metrics } from "../../core/metrics.ts";
 import type { Random } from "../../core/random.ts";
-import type { Traffic } from "../../core/traffic.ts";
 import type { BlobCounter } from "../../dht/blobs/counter.ts";
 import type { Get } from "../../dht/blobs/get.ts";
 import type { BlobListing } from "../../dht/blobs/listing.ts";
@@ -65,6 +63,8 @@ import type { ContinuousBackupStatus } from "../schemas/continuous-backup.ts";
 import type { Actions } from "./actions.ts";
 import type { AuditFile } from "./audit/audit-file.ts";
 import type { BackupSeals } from "./backup-seals.ts";
+import type { Metrics } from "./metrics.ts";
+import type { Traffic } from "./traffic.ts";
 
 /** One request for objects on the main port or the Cockatiel port. */
 export interface ObjectExchange {

@@ -19,7 +19,7 @@ import { type CatalogEntry, readCatalog, snapshotsOf } from "./snapshots/catalog
 import { describeRollbacks, lastSecondWriterReport, SECOND_WRITER } from "./snapshots/losses.ts";
 import { nextHeader } from "./snapshots/next-header.ts";
 import { findOwnCluster } from "./snapshots/own-cluster.ts";
-import type { Target } from "./target.ts";
+import type { Target } from "./targets/target.ts";
 
 export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "label" | "everySeconds" | "onNote"> {
   readonly target: Target;

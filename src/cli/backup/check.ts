@@ -17,7 +17,7 @@ import { hashesIn, isVersion, type Line } from "./lines.ts";
 import { listSnapshots, readSnapshot } from "./snapshot.ts";
 import { type CatalogEntry, readCatalog } from "./snapshots/catalog.ts";
 import { paced } from "./streams/paced.ts";
-import type { Target } from "./target.ts";
+import type { Target } from "./targets/target.ts";
 
 const CONCURRENCY = 4;
 

@@ -19,7 +19,7 @@ import { BLOB_LISTS } from "./changes/blob-lists.ts";
 import { decodeListed, type Listed } from "./listing.ts";
 import { SNAPSHOTS } from "./snapshot.ts";
 import { jsonLines } from "./streams/json-lines.ts";
-import { type Target, unfoundFile } from "./target.ts";
+import { type Target, unfoundFile } from "./targets/target.ts";
 
 const LINE_MAX_BYTES = 4 * 2 ** 20;
 const ATTEMPTS = 4;

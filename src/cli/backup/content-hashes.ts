@@ -8,7 +8,7 @@ import { listChanges, readChanges } from "./changes/change-file.ts";
 import { algorithmOf, tableKeyOf } from "./contents.ts";
 import { hasData, type Line } from "./lines.ts";
 import { readSnapshot } from "./snapshot.ts";
-import type { Target } from "./target.ts";
+import type { Target } from "./targets/target.ts";
 
 /** One byte for the length of the hash, and room for a SHA-256. */
 const PAYLOAD_BYTES = 33;

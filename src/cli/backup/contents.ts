@@ -2,10 +2,10 @@ import { createHash } from "node:crypto";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { KEY_BYTES, type Key, keyOfHex } from "../../core/key.ts";
 import { KeyTable } from "../../dht/storage/key-table.ts";
-import type { SharedTarget } from "./shared-target.ts";
 import { SNAPSHOTS } from "./snapshot.ts";
 import { paced, type Rate } from "./streams/paced.ts";
-import type { Target } from "./target.ts";
+import type { SharedTarget } from "./targets/shared-target.ts";
+import type { Target } from "./targets/target.ts";
 
 export const CONTENTS = "contents/";
 

@@ -10,7 +10,7 @@
 
 import { SystemRandom } from "../../core/random.ts";
 import { type Header, SNAPSHOTS } from "./snapshot.ts";
-import type { Target } from "./target.ts";
+import type { Target } from "./targets/target.ts";
 
 /** The marks are among the snapshots, because each round lists these anyway. */
 const MARK_PREFIX = `${SNAPSHOTS}erasure-`;

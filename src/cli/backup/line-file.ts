@@ -6,7 +6,7 @@ import { CaskError, messageOf } from "../../core/errors.ts";
 import { linesOf } from "../../dht/peer/lines.ts";
 import { decodeLine, encodeLine, type Line } from "./lines.ts";
 import { jsonLines } from "./streams/json-lines.ts";
-import type { Target } from "./target.ts";
+import type { Target } from "./targets/target.ts";
 
 export const EXTENSION = ".jsonl.gz";
 

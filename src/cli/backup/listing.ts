@@ -2,7 +2,7 @@
 
 import type { BackupLine, ListingPosition } from "../../api/schemas/backup.ts";
 import { hexOf } from "../../core/key.ts";
-import type { ParsedRow } from "../../model/metadata/store/stored-row.ts";
+import type { ParsedRow } from "../../model/metadata/store/format/stored-row.ts";
 import type { ChangedKey, SavedBan, SavedBucket, SavedKey, SavedPolicy } from "./lines.ts";
 
 export type ListedObject = ParsedRow;

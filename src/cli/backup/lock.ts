@@ -4,7 +4,7 @@ import { retry } from "../../core/async/retry.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { SystemRandom } from "../../core/random.ts";
 import { SUFFIX } from "./encryption/target-key.ts";
-import { type Target, unfoundFile, unlistedFile } from "./target.ts";
+import { type Target, unfoundFile, unlistedFile } from "./targets/target.ts";
 
 const LOCKS = "locks/";
 /** Matches only cask's locks, because file managers and NFS leave other files in the folder. */

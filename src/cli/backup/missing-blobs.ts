@@ -14,7 +14,7 @@ import { type BlobList, listsAfter, readBlobLists } from "./changes/blob-lists.t
 import type { Contents } from "./contents.ts";
 import { readSnapshot } from "./snapshot.ts";
 import type { CatalogEntry } from "./snapshots/catalog.ts";
-import type { Target } from "./target.ts";
+import type { Target } from "./targets/target.ts";
 
 /** The node asks all members twice about each hash before it answers. */
 const REPORT_COUNT = 500;

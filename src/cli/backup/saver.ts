@@ -9,7 +9,7 @@ import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { KeyTable } from "../../dht/storage/key-table.ts";
 import type { ObjectPart } from "../../model/metadata/object-version.ts";
-import { kindOfSize } from "../../model/metadata/store/codec.ts";
+import { kindOfSize } from "../../model/metadata/store/format/codec.ts";
 import { Backlog } from "./backlog.ts";
 import type { ChangeLine } from "./changes/change-file.ts";
 import type { SavedVersions } from "./changes/saved-versions.ts";

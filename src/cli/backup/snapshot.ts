@@ -1,7 +1,7 @@
 import type { Vector } from "../../dht/peer/replication-protocol.ts";
 import { EXTENSION, readLines, writeLines } from "./line-file.ts";
 import { isVersion, type Saved } from "./lines.ts";
-import type { Target } from "./target.ts";
+import type { Target } from "./targets/target.ts";
 
 /** The format of snapshots and change files, which docs/internals/formats.md describes. */
 export const FORMAT = 7;

@@ -4,7 +4,7 @@ import { formatCount } from "../../core/format.ts";
 import { formatPlace, hintForEmpty, isPrefix, type Place, parsePlace } from "../../core/place.ts";
 import { type ErasePlan, type EraseResult, eraseFromBackup, planErasure } from "../backup/erasing/erase.ts";
 import type { Scope } from "../backup/erasing/scope.ts";
-import { type OpenOptions, openTarget } from "../backup/open-target.ts";
+import { type OpenOptions, openTarget } from "../backup/targets/open-target.ts";
 import { notesTo, untilInterrupted } from "./backup.ts";
 import type { Terminal } from "./terminal.ts";
 

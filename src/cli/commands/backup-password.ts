@@ -3,7 +3,7 @@ import { CaskError, messageOf } from "../../core/errors.ts";
 import { SystemRandom } from "../../core/random.ts";
 import { KEY_PATH } from "../backup/encryption/key-file.ts";
 import { changePassword } from "../backup/encryption/unlock.ts";
-import { type OpenOptions, openStoredTarget } from "../backup/open-target.ts";
+import { type OpenOptions, openStoredTarget } from "../backup/targets/open-target.ts";
 import type { Terminal } from "./terminal.ts";
 
 interface PasswordCommandOptions extends OpenOptions {

@@ -13,12 +13,12 @@ import { backUp } from "../backup/back-up.ts";
 import { checkBackup } from "../backup/check.ts";
 import { fetchClusterInfo } from "../backup/cluster-info.ts";
 import { assertMayBePlaintext } from "../backup/encryption/plaintext-guard.ts";
-import { withAdviceIfFull } from "../backup/full-target.ts";
-import { type RemovalResult, removeOld } from "../backup/keep.ts";
-import { assertIntended } from "../backup/new-target.ts";
-import { openTarget } from "../backup/open-target.ts";
+import { type RemovalResult, removeOld } from "../backup/pruning/keep.ts";
 import { restore } from "../backup/restore.ts";
 import { describeState, notInState } from "../backup/restoring/restored-state.ts";
+import { withAdviceIfFull } from "../backup/targets/full-target.ts";
+import { assertIntended } from "../backup/targets/new-target.ts";
+import { openTarget } from "../backup/targets/open-target.ts";
 import type { Terminal } from "./terminal.ts";
 import { timeIn } from "./times.ts";
 

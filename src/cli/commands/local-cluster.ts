@@ -7,7 +7,7 @@ import type { Environment } from "../../config/config.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { type CaskError, MultilineError, messageOf } from "../../core/errors.ts";
 import { silentLogger } from "../../core/log.ts";
-import { programFile } from "../../core/program-files.ts";
+import { programFile } from "../../core/runtime/program-files.ts";
 import { localHost } from "../../server/launch/planner.ts";
 import { type Child, type PlannedNode, Supervisor } from "../../server/launch/supervisor.ts";
 import { SUPERVISED } from "../../server/node/supervised.ts";

@@ -2,7 +2,7 @@ import { type Environment, environment } from "../../config/config.ts";
 import { establishTrust, serversIn } from "../../config/trust.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { keepYoungGenerationSmall } from "../../core/memory/young-generation.ts";
-import { withSourceLines } from "../../core/stack-traces.ts";
+import { withSourceLines } from "../../core/runtime/stack-traces.ts";
 import { exitWhenOutputFails, linesOfError, printLines } from "./output.ts";
 import { program } from "./program.ts";
 import { withServerHint } from "./usual-node.ts";

@@ -7,7 +7,7 @@ import { MIB } from "../../core/limits.ts";
 import { importedId } from "../../model/metadata/foreign-ids.ts";
 import { checkObjectKey } from "../../model/metadata/object-key.ts";
 import type { Order } from "../../model/metadata/object-version.ts";
-import { encodeOrder } from "../../model/metadata/store/codec.ts";
+import { encodeOrder } from "../../model/metadata/store/format/codec.ts";
 import { CHANGED_IN_CASK, IMPORTED_VERSIONS_MAX_COUNT } from "../../model/metadata/store/versions/imported.ts";
 import { SWITCHED } from "../../model/objects/imports/imported-buckets.ts";
 import type { RestoredVersion } from "../../model/objects/restore.ts";

@@ -1,6 +1,6 @@
 import { MIB } from "../limits.ts";
 import { isPooled, releaseBuffer, retainBuffer } from "../memory/buffer-pool.ts";
-import { programModule } from "../program-files.ts";
+import { programModule } from "../runtime/program-files.ts";
 import { Thread } from "../threads/thread.ts";
 import { LocalHash, type RunningHash } from "./running-hash.ts";
 

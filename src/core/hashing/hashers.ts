@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
-import { late } from "../late.ts";
+import { late } from "../runtime/late.ts";
 import { CrcKind } from "./crc.ts";
 
 const xxh = late<typeof import("@aws-sdk/checksums/xxh")>("@aws-sdk/checksums/xxh");

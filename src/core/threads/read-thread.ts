@@ -1,6 +1,6 @@
 import type { FileHandle } from "node:fs/promises";
 import { KIB } from "../limits.ts";
-import { programModule } from "../program-files.ts";
+import { programModule } from "../runtime/program-files.ts";
 import { ReadLimit } from "./read-limit.ts";
 import type { BatchAnswer, BatchedRead, ReadBatch } from "./read-thread-entry.ts";
 import { Thread } from "./thread.ts";

@@ -1,8 +1,8 @@
 import type { Pool } from "undici";
 import { type Clock, IdleTimeout, SystemClock } from "../../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
-import { late } from "../../core/late.ts";
 import { KIB, PEER_ASK_TIMEOUT_MS, PEER_CONNECT_TIMEOUT_MS } from "../../core/limits.ts";
+import { late } from "../../core/runtime/late.ts";
 import { type DriveSockets, preferringDriveSockets } from "./drive-sockets.ts";
 import { type PeerTrust, requiringProof, Unproven } from "./proof.ts";
 import {

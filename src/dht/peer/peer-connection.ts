@@ -3,7 +3,6 @@ import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { Semaphore } from "../../core/async/semaphore.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
-import { late } from "../../core/late.ts";
 import {
   PEER_ASK_TIMEOUT_MS,
   PEER_STALL_TIMEOUT_MS,
@@ -11,6 +10,7 @@ import {
   SMALL_BODY_MAX_BYTES,
   WHOLE_BLOB_MAX_BYTES,
 } from "../../core/limits.ts";
+import { late } from "../../core/runtime/late.ts";
 import { connectorOn } from "./connector.ts";
 import type { DriveSockets } from "./drive-sockets.ts";
 import { lenient } from "./lenient-clock.ts";

@@ -2,7 +2,7 @@
 import type { SecureContext } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import type { buildConnector } from "undici";
-import { late } from "../../core/late.ts";
+import { late } from "../../core/runtime/late.ts";
 
 const undici = late<typeof import("undici")>("undici");
 

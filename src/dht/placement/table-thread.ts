@@ -1,4 +1,4 @@
-import { programModule } from "../../core/program-files.ts";
+import { programModule } from "../../core/runtime/program-files.ts";
 import { Thread } from "../../core/threads/thread.ts";
 import type { makeTables, Tables } from "./table.ts";
 

@@ -25,7 +25,7 @@ import { Trim } from "./trim.ts";
 
 export interface AntiEntropyOptions
   extends Services,
-    Pick<DrainOptions, "pendingHandover" | "isInUse">,
+    Pick<DrainOptions, "pendingResignation" | "isInUse">,
     Pick<RepairOptions, "permitRepair"> {
   readonly fetchBans: () => Promise<unknown>;
   readonly backend: Inventory;
@@ -228,7 +228,7 @@ export class AntiEntropy {
       repair,
       sinceMs: () => identity.drainingSinceMs,
       begin: (sinceMs) => identity.markDraining(sinceMs),
-      pendingHandover: this.options.pendingHandover,
+      pendingResignation: this.options.pendingResignation,
       markDrained: () => identity.markDrained(),
     });
     return { trim, repair, reconcile, audit, scrub, drain };

@@ -35,7 +35,7 @@ export interface DrainOptions extends Services {
   readonly sinceMs: () => number | null;
   readonly begin: (sinceMs: number | null) => Promise<void>;
   /** Resolves with what the handover of the vote and the metadata waits for, or with null when it is complete. */
-  readonly pendingHandover: () => Promise<string | null>;
+  readonly pendingResignation: () => Promise<string | null>;
   readonly markDrained: () => Promise<void>;
   readonly random: Random;
 }
@@ -167,10 +167,10 @@ export class Drain {
   }
 
   private async finish(): Promise<StepResult> {
-    const { pendingHandover, markDrained, view, log } = this.options;
+    const { pendingResignation, markDrained, view, log } = this.options;
     const { passCount } = this;
     const isOutdated = () => passCount !== this.passCount || this.ring !== view().ringDigest;
-    this.handover = await pendingHandover();
+    this.handover = await pendingResignation();
     if (this.handover !== null || isOutdated()) return { afterMs: HANDOVER_POLL_MS };
     await markDrained();
     if (isOutdated()) return "busy";

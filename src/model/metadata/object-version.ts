@@ -204,7 +204,7 @@ export type Version = ObjectVersion | DeleteMarker;
 /** A multipart upload as clients list and abort it. */
 export type MultipartUpload = UnfinishedUpload | AbortedUpload;
 
-/** A row of the metadata, as `store/codec.ts` decodes it. */
+/** A row of the metadata, as `store/format/codec.ts` decodes it. */
 export type MetadataRow = Version | UnfinishedUpload | AbortedUpload;
 
 export function isDeleteMarker<Row extends Pick<MetadataRow, "kind">>(

@@ -2,9 +2,9 @@ import { CaskError, hasCode } from "../../core/errors.ts";
 import { type Collection, corruptRecord, isCorrupt } from "./collection.ts";
 import { SYSTEM_BUCKET } from "./object-version.ts";
 import type { MetadataServices } from "./replication/replicator.ts";
+import type { NewVersion } from "./store/format/stored-row.ts";
 import type { RecordUpdate } from "./store/record-updates.ts";
 import type { RecordBatch } from "./store/records.ts";
-import type { NewVersion } from "./store/stored-row.ts";
 
 const ATTEMPTS_MAX_COUNT = 20;
 

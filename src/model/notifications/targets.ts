@@ -4,7 +4,7 @@ import { unescape as decoded } from "node:querystring";
 import type { Dispatcher, Pool } from "undici";
 import type { Clock } from "../../core/async/clock.ts";
 import { systemCode } from "../../core/errors.ts";
-import { late } from "../../core/late.ts";
+import { late } from "../../core/runtime/late.ts";
 import { decodeText } from "../../core/text.ts";
 import type { Webhook } from "../../core/webhook.ts";
 import { trustingConnector } from "../../dht/peer/trusting-connector.ts";

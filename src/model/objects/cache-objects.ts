@@ -7,7 +7,7 @@ import type { ViewNode } from "../../dht/cluster/cluster-view.ts";
 import { checkObjectKey } from "../metadata/object-key.ts";
 import type { ObjectVersion } from "../metadata/object-version.ts";
 import { fencedOff } from "../metadata/store/bucket-fence.ts";
-import type { NewVersion } from "../metadata/store/stored-row.ts";
+import type { NewVersion } from "../metadata/store/format/stored-row.ts";
 import type { NewObject } from "./new-object.ts";
 import type { Objects } from "./objects.ts";
 import type { Uses } from "./services.ts";

@@ -4,7 +4,7 @@ import { type MetadataAnswer, type MetadataQuery, questionAbout } from "../../dh
 import type { Expiry } from "../buckets/expiry.ts";
 import { collection, corruptRecord, isCorrupt } from "../metadata/collection.ts";
 import { type Api, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
-import { encodeListedObject } from "../metadata/store/codec.ts";
+import { encodeListedObject } from "../metadata/store/format/codec.ts";
 import type { Listing, ListOptions } from "../metadata/store/lists.ts";
 import { inSteps } from "../metadata/store/steps.ts";
 import type { KeyScope } from "../metadata/store/version-vectors.ts";

@@ -11,9 +11,9 @@ import type {
   ObjectPart,
   ObjectVersion,
 } from "../metadata/object-version.ts";
-import { encodeDetails, storedFormOf } from "../metadata/store/codec.ts";
-import { type ImportedFields, importedFieldsOf } from "../metadata/store/recovery-codec.ts";
-import type { NewVersion } from "../metadata/store/stored-row.ts";
+import { encodeDetails, storedFormOf } from "../metadata/store/format/codec.ts";
+import { type ImportedFields, importedFieldsOf } from "../metadata/store/format/recovery-codec.ts";
+import type { NewVersion } from "../metadata/store/format/stored-row.ts";
 import type { Expected } from "./conditional-writes.ts";
 
 /** The details that an upload brings along, whether it is multipart or not. */

@@ -6,7 +6,7 @@ import { encodeFooter } from "../../dht/replica/footer.ts";
 import { chunksOf, closeOpened } from "../../dht/replica/opened.ts";
 import { needsKey } from "../encryption/hashes.ts";
 import { etagOf, isLiveObject, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
-import type { Content } from "../metadata/store/details-updates.ts";
+import type { Content } from "../metadata/store/format/details-updates.ts";
 import { ID_TIME_CHARS, idAt } from "../metadata/store/order.ts";
 import { allPages } from "../metadata/store/steps.ts";
 import { pendingRowOf } from "../metadata/store/versions/rewrites.ts";

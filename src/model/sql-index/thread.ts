@@ -1,6 +1,6 @@
 import type { Clock } from "../../core/async/clock.ts";
 import { abortable, withTimeout } from "../../core/async/deadlines.ts";
-import { programModule } from "../../core/program-files.ts";
+import { programModule } from "../../core/runtime/program-files.ts";
 import { Thread } from "../../core/threads/thread.ts";
 import type { IndexTables } from "./tables.ts";
 

@@ -1,6 +1,6 @@
 import { AuditFile } from "../../api/serving/audit/audit-file.ts";
+import type { Metrics } from "../../api/serving/metrics.ts";
 import { untilAny } from "../../core/async/deadlines.ts";
-import type { Metrics } from "../../core/metrics.ts";
 import type { QueueStatus } from "../../model/notifications/backlogs.ts";
 import { Targets } from "../../model/notifications/targets.ts";
 import { Webhooks } from "../../model/notifications/webhooks.ts";

@@ -1,5 +1,6 @@
 import type { ClusterSpace } from "../../api/schemas/status.ts";
 import type { StatusContext } from "../../api/serving/context.ts";
+import type { Metrics } from "../../api/serving/metrics.ts";
 import { clusterSpaceOf } from "../../api/status/capacity.ts";
 import { certificateStatus } from "../../api/status/certificate.ts";
 import { assessHealth, SEVERITY } from "../../api/status/health/health.ts";
@@ -8,7 +9,6 @@ import { measureHealth } from "../../api/status/snapshot.ts";
 import { extraReplicaBytesOf, ownSpace, readObjectSizes } from "../../api/status/space.ts";
 import type { Survey } from "../../api/status/survey.ts";
 import { TRANSFERS } from "../../core/memory/transfers.ts";
-import type { Metrics } from "../../core/metrics.ts";
 import type { BlobTotals } from "../../dht/blobs/counter.ts";
 import type { GossipStatus } from "../../dht/gossip/gossip.ts";
 

@@ -1,7 +1,7 @@
+import type { Metrics } from "../../api/serving/metrics.ts";
 import type { Config } from "../../config/config.ts";
 import { digestKeys } from "../../core/access-key.ts";
 import { type CaskError, messageOf } from "../../core/errors.ts";
-import type { Metrics } from "../../core/metrics.ts";
 import { VERSION } from "../../core/version.ts";
 import { Cluster } from "../../dht/cluster/cluster.ts";
 import { Coordinator } from "../../dht/cluster/coordinator.ts";

@@ -1,9 +1,9 @@
+import { Metrics } from "../../api/serving/metrics.ts";
 import { untilAny, withTimeout } from "../../core/async/deadlines.ts";
 import { type StepResult, Worker } from "../../core/async/worker.ts";
 import { CaskError } from "../../core/errors.ts";
 import { STOP_TIMEOUT_MS } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
-import { Metrics } from "../../core/metrics.ts";
 import { DEPARTURES_EVERY_MS } from "../../dht/cluster/departures.ts";
 import { KnownMembers } from "../../dht/cluster/known-members.ts";
 import { AntiEntropy } from "../../dht/repair/anti-entropy.ts";
@@ -190,7 +190,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     ...parts,
     ...replicas,
     cluster: members.cluster,
-    pendingHandover: () => parts.objectLayer.replicator.pendingHandover(),
+    pendingResignation: () => parts.objectLayer.replicator.pendingResignation(),
     fetchBans: () => parts.objectLayer.replicator.pull("all"),
     isInUse: (key) => isOfLiveVersion({ backend: replicas.backend, metastore: parts.metastore }, key),
     permitRepair: (key, statuses, signal) => parts.cleanUp.collected.permitRepair(key, statuses, signal),

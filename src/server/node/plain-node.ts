@@ -8,7 +8,7 @@ export function runPlainNode(args: readonly string[]): Promise<void> {
   return runNode({ isSupervised: true, startCommands: JSON.parse(args[1] ?? "{}") });
 }
 
-/** The build calls this for the compile cache (`core/bundles.ts`), because a plain node gossips by default. */
+/** The build calls this for the compile cache (`core/runtime/bundles.ts`), because a plain node gossips by default. */
 export async function preload(): Promise<void> {
   await loadClusterModules();
 }

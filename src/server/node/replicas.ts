@@ -1,5 +1,5 @@
+import type { Metrics } from "../../api/serving/metrics.ts";
 import { messageOf } from "../../core/errors.ts";
-import type { Metrics } from "../../core/metrics.ts";
 import { Identity } from "../../dht/cluster/identity.ts";
 import { RepairQueue } from "../../dht/repair/repair-queue.ts";
 import { ReplicaGaps } from "../../dht/repair/replica-gaps.ts";

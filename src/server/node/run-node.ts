@@ -8,8 +8,8 @@ import { hasSettingFiles, readSettingFiles } from "../../config/setting-files.ts
 import { establishTrust, serversIn } from "../../config/trust.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { createLogger, LogRing } from "../../core/log.ts";
-import { shareWarnings } from "../../core/network-share.ts";
-import { withSourceLines } from "../../core/stack-traces.ts";
+import { withSourceLines } from "../../core/runtime/stack-traces.ts";
+import { shareWarnings } from "../../core/system/network-share.ts";
 import { RefusedAsDuplicate } from "../../dht/cluster/duplicate-marker.ts";
 import { EXIT, exitCodeOfRefusal } from "./exit-codes.ts";
 import { type Machine, thisMachine } from "./machine.ts";

@@ -2,8 +2,8 @@
 
 import { openEnvelope } from "../../../src/api/schemas/envelope.ts";
 import { backUp } from "../../../src/cli/backup/back-up.ts";
-import { openTarget } from "../../../src/cli/backup/open-target.ts";
 import { restore } from "../../../src/cli/backup/restore.ts";
+import { openTarget } from "../../../src/cli/backup/targets/open-target.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { Buckets } from "../../../src/model/buckets/buckets.ts";
 import { sealed } from "../../support/access/envelope.ts";

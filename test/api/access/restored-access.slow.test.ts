@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { pathTo } from "../../../src/api/schemas/routes.ts";
 import { backUp } from "../../../src/cli/backup/back-up.ts";
-import { openTarget } from "../../../src/cli/backup/open-target.ts";
 import { type RestoreOptions, restore } from "../../../src/cli/backup/restore.ts";
+import { openTarget } from "../../../src/cli/backup/targets/open-target.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import {
   allow,

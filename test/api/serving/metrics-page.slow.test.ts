@@ -1,4 +1,4 @@
-import { Metrics } from "../../../src/core/metrics.ts";
+import { Metrics } from "../../../src/api/serving/metrics.ts";
 import { startNode } from "../../../src/server/node/start-node.ts";
 
 const AS_ADMIN = { authorization: "Bearer a-long-secret" };

@@ -4,10 +4,10 @@ import type { PruningState } from "../../../src/api/schemas/continuous-backup.ts
 import { newestIntactChain } from "../../../src/cli/backup/changes/chain.ts";
 import { listChanges } from "../../../src/cli/backup/changes/change-file.ts";
 import { checkBackup } from "../../../src/cli/backup/check.ts";
-import { TargetFull } from "../../../src/cli/backup/full-target.ts";
-import { removeOld } from "../../../src/cli/backup/keep.ts";
+import { removeOld } from "../../../src/cli/backup/pruning/keep.ts";
 import { BLOBS_MARKER, FORMAT_MARKER, listSnapshots, snapshotMs } from "../../../src/cli/backup/snapshot.ts";
 import { findSnapshotWithBlob } from "../../../src/cli/backup/snapshots/find-blob.ts";
+import { TargetFull } from "../../../src/cli/backup/targets/full-target.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { keyOfHex } from "../../../src/core/key.ts";
 import { MemoryTarget } from "../../support/backup/memory-target.ts";

@@ -10,7 +10,7 @@ import { KEY_PATH } from "../../../src/cli/backup/encryption/key-file.ts";
 import { PlaintextTarget } from "../../../src/cli/backup/encryption/plaintext-target.ts";
 import { changePassword, ENCRYPTION_MARKER } from "../../../src/cli/backup/encryption/unlock.ts";
 import { Lock } from "../../../src/cli/backup/lock.ts";
-import type { Target } from "../../../src/cli/backup/target.ts";
+import type { Target } from "../../../src/cli/backup/targets/target.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
 import { MemoryTarget } from "../../support/backup/memory-target.ts";

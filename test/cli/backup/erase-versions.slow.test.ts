@@ -9,7 +9,7 @@ import {
   type S3Client,
 } from "@aws-sdk/client-s3";
 import { contentPath } from "../../../src/cli/backup/contents.ts";
-import { openTarget } from "../../../src/cli/backup/open-target.ts";
+import { openTarget } from "../../../src/cli/backup/targets/open-target.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { BackedUpSite } from "../../support/backup/erasing.ts";
 import { s3ClientFor } from "../../support/s3/s3-client.ts";

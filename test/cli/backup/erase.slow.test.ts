@@ -6,11 +6,11 @@ import {
   PutBucketVersioningCommand,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
-import { FolderTarget } from "../../../src/cli/backup/folder-target.ts";
 import { readLines, writeLines } from "../../../src/cli/backup/line-file.ts";
 import { snapshotName, snapshotPath } from "../../../src/cli/backup/snapshot.ts";
 import { hasGeneratedName, readCatalog } from "../../../src/cli/backup/snapshots/catalog.ts";
-import type { Target } from "../../../src/cli/backup/target.ts";
+import { FolderTarget } from "../../../src/cli/backup/targets/folder-target.ts";
+import type { Target } from "../../../src/cli/backup/targets/target.ts";
 import { EncryptedMemoryTarget } from "../../support/backup/encrypted-memory-target.ts";
 import { BackedUpSite, holds } from "../../support/backup/erasing.ts";
 import { MemoryTarget } from "../../support/backup/memory-target.ts";

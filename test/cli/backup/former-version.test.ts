@@ -1,10 +1,10 @@
 import { cp } from "node:fs/promises";
 import { backUp } from "../../../src/cli/backup/back-up.ts";
-import { FolderTarget } from "../../../src/cli/backup/folder-target.ts";
 import { hasData, type Saved } from "../../../src/cli/backup/lines.ts";
 import { restore } from "../../../src/cli/backup/restore.ts";
 import { readSnapshot } from "../../../src/cli/backup/snapshot.ts";
 import { listBackup } from "../../../src/cli/backup/snapshots/list.ts";
+import { FolderTarget } from "../../../src/cli/backup/targets/folder-target.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { startNode } from "../../../src/server/node/start-node.ts";
 import { listOf } from "../../conformance/steps.ts";

@@ -1,7 +1,7 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { StatusOfAll } from "../../../src/api/schemas/status.ts";
-import { removeOld } from "../../../src/cli/backup/keep.ts";
 import type { Saved } from "../../../src/cli/backup/lines.ts";
+import { removeOld } from "../../../src/cli/backup/pruning/keep.ts";
 import { listSnapshots, snapshotName, snapshotPath, writeSnapshot } from "../../../src/cli/backup/snapshot.ts";
 import { compare, Totals } from "../../../src/cli/backup/snapshots/comparison.ts";
 import { parseKeep } from "../../../src/config/backup-setting.ts";

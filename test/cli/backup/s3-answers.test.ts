@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Contents, contentPath } from "../../../src/cli/backup/contents.ts";
 import { PlaintextTarget } from "../../../src/cli/backup/encryption/plaintext-target.ts";
-import { S3Target } from "../../../src/cli/backup/s3-target.ts";
+import { S3Target } from "../../../src/cli/backup/targets/s3-target.ts";
 import { MIB } from "../../../src/core/limits.ts";
 import { listOf } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";

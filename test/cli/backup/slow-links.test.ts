@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { PassThrough, Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { AbortMultipartUploadCommand, PutObjectCommand, S3Client, UploadPartCommand } from "@aws-sdk/client-s3";
-import { S3Target } from "../../../src/cli/backup/s3-target.ts";
+import { S3Target } from "../../../src/cli/backup/targets/s3-target.ts";
 import { NodeRequests } from "../../../src/client/node-requests.ts";
 import { MIB } from "../../../src/core/limits.ts";
 import { WriteState } from "../../../src/dht/replica/write-state.ts";

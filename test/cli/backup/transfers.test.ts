@@ -10,7 +10,7 @@ import { contentPath } from "../../../src/cli/backup/contents.ts";
 import { restore } from "../../../src/cli/backup/restore.ts";
 import { listSnapshots, snapshotPath } from "../../../src/cli/backup/snapshot.ts";
 import { plainFetch } from "../../../src/cli/backup/streams/plain-fetch.ts";
-import type { Target } from "../../../src/cli/backup/target.ts";
+import type { Target } from "../../../src/cli/backup/targets/target.ts";
 import { RateLimit } from "../../../src/core/async/rate-limit.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { hexOf, keyOfBytes } from "../../../src/core/key.ts";

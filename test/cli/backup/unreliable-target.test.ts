@@ -3,11 +3,11 @@ import { blobListPath, folderOf, writeBlobList } from "../../../src/cli/backup/c
 import { changeName, writeChanges } from "../../../src/cli/backup/changes/change-file.ts";
 import { checkBackup } from "../../../src/cli/backup/check.ts";
 import { contentPath } from "../../../src/cli/backup/contents.ts";
-import { type RemovalOptions, removeOld } from "../../../src/cli/backup/keep.ts";
 import type { SavedObject } from "../../../src/cli/backup/lines.ts";
 import { Lock } from "../../../src/cli/backup/lock.ts";
-import { SharedTarget } from "../../../src/cli/backup/shared-target.ts";
+import { type RemovalOptions, removeOld } from "../../../src/cli/backup/pruning/keep.ts";
 import { snapshotName, snapshotPath, writeSnapshot } from "../../../src/cli/backup/snapshot.ts";
+import { SharedTarget } from "../../../src/cli/backup/targets/shared-target.ts";
 import { parseKeep } from "../../../src/config/backup-setting.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { DAY_MS } from "../../../src/core/limits.ts";

@@ -1,7 +1,7 @@
 import * as S3 from "@aws-sdk/client-s3";
 import { backUp } from "../../../src/cli/backup/back-up.ts";
 import { checkBackup } from "../../../src/cli/backup/check.ts";
-import { removeOld } from "../../../src/cli/backup/keep.ts";
+import { removeOld } from "../../../src/cli/backup/pruning/keep.ts";
 import { type RestoreOptions, restore } from "../../../src/cli/backup/restore.ts";
 import { readBeginning } from "../../../src/cli/backup/snapshot.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";

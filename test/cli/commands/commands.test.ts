@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import { backUp } from "../../../src/cli/backup/back-up.ts";
 import { checkBackup } from "../../../src/cli/backup/check.ts";
-import { removeOld } from "../../../src/cli/backup/keep.ts";
+import { removeOld } from "../../../src/cli/backup/pruning/keep.ts";
 import { restore } from "../../../src/cli/backup/restore.ts";
 import { assertPlainForm } from "../../../src/cli/commands/check-config.ts";
 import { program } from "../../../src/cli/commands/program.ts";
@@ -20,7 +20,7 @@ import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 jest.mock("../../../src/cli/backup/back-up.ts", () => ({ backUp: jest.fn() }));
 jest.mock("../../../src/cli/backup/check.ts", () => ({ checkBackup: jest.fn() }));
 jest.mock("../../../src/cli/backup/restore.ts", () => ({ restore: jest.fn() }));
-jest.mock("../../../src/cli/backup/keep.ts", () => ({ parseKeep: () => [], removeOld: jest.fn() }));
+jest.mock("../../../src/cli/backup/pruning/keep.ts", () => ({ parseKeep: () => [], removeOld: jest.fn() }));
 
 let node: StartedNode;
 beforeAll(async () => {

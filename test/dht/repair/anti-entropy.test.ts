@@ -58,7 +58,7 @@ async function setUp() {
     queue,
     gaps: new ReplicaGaps(clock),
     foreground: new ForegroundLoad(clock),
-    pendingHandover: async () => null,
+    pendingResignation: async () => null,
     isInUse: async () => false,
     fetchBans: async () => undefined,
     identity: {

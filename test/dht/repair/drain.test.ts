@@ -28,7 +28,7 @@ function setUp({ keys: count = 5, ...options }: { keys?: number } & Partial<View
     for (const key of batch) for (const peer of peers.slice(1, 3)) peer.blobs.set(key, Buffer.from("x"));
     return batch.map((key) => ({ key, result: "repaired", copies: 3, sentBytes: 1, error: null }));
   };
-  const handover = { pendingHandover: jest.fn().mockResolvedValue(null), markDrained: jest.fn() };
+  const handover = { pendingResignation: jest.fn().mockResolvedValue(null), markDrained: jest.fn() };
   const isInUse = jest.fn().mockResolvedValue(false);
   const drain = () =>
     new Drain({
@@ -123,13 +123,13 @@ test("is recorded on disk, sends replicas in batches, and completes when other n
 
 describe("does not complete", () => {
   test("before the vote is handed over, or if it is canceled meanwhile", async () => {
-    const { drain, pendingHandover, markDrained } = setUp();
+    const { drain, pendingResignation, markDrained } = setUp();
     const made = drain();
     await made.begin();
-    pendingHandover.mockResolvedValueOnce("http://b");
+    pendingResignation.mockResolvedValueOnce("http://b");
     await run(made);
     expect(made.status()).toMatchObject({ state: "draining", text: expect.stringContaining("waits for http://b") });
-    pendingHandover.mockImplementationOnce(() => made.cancel().then(() => null));
+    pendingResignation.mockImplementationOnce(() => made.cancel().then(() => null));
     await run(made);
     expect(markDrained).not.toHaveBeenCalled();
   });

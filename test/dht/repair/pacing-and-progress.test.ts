@@ -180,7 +180,7 @@ test("a drain tells the operator what is saved, what it waits for, and when it i
       sinceMs: () => savedMs,
       repair: { repair },
       begin,
-      pendingHandover: slow(null),
+      pendingResignation: slow(null),
       markDrained,
     }),
   );

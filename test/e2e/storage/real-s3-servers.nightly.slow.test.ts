@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { checkBackup } from "../../../src/cli/backup/check.ts";
 import { contentPath } from "../../../src/cli/backup/contents.ts";
-import { openTarget } from "../../../src/cli/backup/open-target.ts";
+import { openTarget } from "../../../src/cli/backup/targets/open-target.ts";
 import { forEachOf } from "../../../src/core/async/concurrently.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { MIB } from "../../../src/core/limits.ts";

@@ -7,7 +7,7 @@ import { SystemClock } from "../../../src/core/async/clock.ts";
 import type { WorkerStatus } from "../../../src/core/async/worker.ts";
 import { SYSTEM_BUCKET } from "../../../src/model/metadata/object-version.ts";
 import { PROPOSAL_ID } from "../../../src/model/metadata/store/decisions.ts";
-import { LIVE } from "../../../src/model/metadata/store/stored-row.ts";
+import { LIVE } from "../../../src/model/metadata/store/format/stored-row.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { spyLog } from "../../support/fakes/stub.ts";
 import { WebhookReceiver } from "../../support/fakes/webhook-receiver.ts";

@@ -1,7 +1,7 @@
 import { savedVersionOf } from "../../../src/cli/backup/restoring/listed-objects.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import type { ObjectVersion } from "../../../src/model/metadata/object-version.ts";
-import { storedFormOf } from "../../../src/model/metadata/store/codec.ts";
+import { storedFormOf } from "../../../src/model/metadata/store/format/codec.ts";
 import { restoreObject, restoreVersion } from "../../../src/model/objects/restore.ts";
 import { streamOf, stub } from "../../support/fakes/stub.ts";
 import { OBJECT, type ObjectNode, openObjectNodes } from "../../support/metadata/object-nodes.ts";

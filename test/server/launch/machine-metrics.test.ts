@@ -1,4 +1,4 @@
-import { Metrics } from "../../../src/core/metrics.ts";
+import { Metrics } from "../../../src/api/serving/metrics.ts";
 import { joinPages } from "../../../src/server/launch/machine-metrics.ts";
 
 test("one page has the series of all drives, grouped by metric, and says which drives are down", async () => {

@@ -4,7 +4,7 @@ import { loadConfig } from "../../../src/config/config.ts";
 import { rememberMount } from "../../../src/config/expected-mounts.ts";
 import { assertSafeFolders } from "../../../src/config/node-folders.ts";
 import { TransientRefusal } from "../../../src/config/transient-refusal.ts";
-import type { MountEntry } from "../../../src/core/mount-table.ts";
+import type { MountEntry } from "../../../src/core/system/mount-table.ts";
 import { planLocalNodes } from "../../../src/server/launch/start-plan.ts";
 import { opened } from "../../support/machines/opened.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -13,7 +13,7 @@ const ROOT: MountEntry = { mountPoint: "/", source: "root", type: "ext4", bindDe
 
 /** Real mounts need root, so these tests play a host that has one mount, which holds every folder. */
 const mockHost = { mount: ROOT, fstab: [] as string[], home: "" };
-jest.mock("../../../src/core/mount-table.ts", () => ({
+jest.mock("../../../src/core/system/mount-table.ts", () => ({
   mountEntryOf: () => mockHost.mount,
   mountPointsOfFstab: () => mockHost.fstab,
 }));

@@ -1,10 +1,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
+import { Metrics } from "../../../src/api/serving/metrics.ts";
 import { loadConfig } from "../../../src/config/config.ts";
 import { trustedAuthorities } from "../../../src/config/trust.ts";
 import { STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
-import { Metrics } from "../../../src/core/metrics.ts";
 import { LateUploads } from "../../../src/dht/blobs/late-uploads.ts";
 import { GoPeer } from "../../../src/dht/peer/go-peer.ts";
 import { parseNodeInfo } from "../../../src/dht/peer/protocol.ts";

@@ -3,7 +3,7 @@ import { DatabaseSync } from "node:sqlite";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { Inventory } from "../../../src/dht/storage/inventory.ts";
-import { LIVE, MARKER_SIZE, NONCURRENT, OPEN } from "../../../src/model/metadata/store/stored-row.ts";
+import { LIVE, MARKER_SIZE, NONCURRENT, OPEN } from "../../../src/model/metadata/store/format/stored-row.ts";
 import { openTable } from "../../../src/model/metadata/store/table.ts";
 import { SqlIndex } from "../../../src/model/sql-index/sql-index.ts";
 import { buildIndex } from "../../../src/server/node/sql-index.ts";

@@ -5,9 +5,9 @@
 
 import { hash } from "node:crypto";
 import { DAY_MS } from "../../../src/core/limits.ts";
+import { GONE, LIVE, NONCURRENT } from "../../../src/model/metadata/store/format/stored-row.ts";
 import { DELETED_BLOBS } from "../../../src/model/metadata/store/gc.ts";
 import { raise } from "../../../src/model/metadata/store/registers.ts";
-import { GONE, LIVE, NONCURRENT } from "../../../src/model/metadata/store/stored-row.ts";
 import { raiseHorizon } from "../../../src/model/metadata/store/versions/horizons.ts";
 import { dropAll, inBulk, PastWriter } from "./past-writer.ts";
 

@@ -3,11 +3,11 @@ import { join } from "node:path";
 import { encodeFooter } from "../../../src/dht/replica/footer.ts";
 import { SYSTEM_BUCKET } from "../../../src/model/metadata/object-version.ts";
 import { recount } from "../../../src/model/metadata/store/changes.ts";
-import { withChecksum } from "../../../src/model/metadata/store/checksum.ts";
 import { stampAt } from "../../../src/model/metadata/store/events/stamps.ts";
+import { withChecksum } from "../../../src/model/metadata/store/format/checksum.ts";
+import { GONE, LIVE, MARKER_SIZE } from "../../../src/model/metadata/store/format/stored-row.ts";
 import { idAt } from "../../../src/model/metadata/store/order.ts";
 import { SqliteFile } from "../../../src/model/metadata/store/sqlite-file.ts";
-import { GONE, LIVE, MARKER_SIZE } from "../../../src/model/metadata/store/stored-row.ts";
 import { IDLE } from "../fakes/unwired.ts";
 import { SegmentAppender } from "./segment-appender.ts";
 

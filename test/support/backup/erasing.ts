@@ -2,7 +2,7 @@ import { gunzipSync } from "node:zlib";
 import { checkBackup } from "../../../src/cli/backup/check.ts";
 import { Rounds } from "../../../src/cli/backup/continuous/rounds.ts";
 import { eraseFromBackup } from "../../../src/cli/backup/erasing/erase.ts";
-import type { Target } from "../../../src/cli/backup/target.ts";
+import type { Target } from "../../../src/cli/backup/targets/target.ts";
 import { readBackupSetting } from "../../../src/config/backup-setting.ts";
 import { parsePlace } from "../../../src/core/place.ts";
 import type { MeasuredTarget } from "./memory-target.ts";

@@ -1,5 +1,5 @@
 import { findSnapshot } from "../../../src/cli/backup/snapshots/find-snapshot.ts";
-import type { Target } from "../../../src/cli/backup/target.ts";
+import type { Target } from "../../../src/cli/backup/targets/target.ts";
 
 /** Returns the name of the snapshot that new nodes would restore. */
 export async function nameFound(target: Target, wanted: string): Promise<string> {

@@ -1,4 +1,4 @@
-import type { Target } from "../../../src/cli/backup/target.ts";
+import type { Target } from "../../../src/cli/backup/targets/target.ts";
 import { streamOf } from "../fakes/stub.ts";
 
 export interface MeasuredTarget extends Target {

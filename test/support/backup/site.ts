@@ -1,7 +1,7 @@
 import { type BackupOptions, type BackupResult, backUp } from "../../../src/cli/backup/back-up.ts";
-import { removeOld } from "../../../src/cli/backup/keep.ts";
+import { removeOld } from "../../../src/cli/backup/pruning/keep.ts";
 import { type RestoreOptions, type RestoreResult, restore } from "../../../src/cli/backup/restore.ts";
-import type { Target } from "../../../src/cli/backup/target.ts";
+import type { Target } from "../../../src/cli/backup/targets/target.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { parseKeep } from "../../../src/config/backup-setting.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";

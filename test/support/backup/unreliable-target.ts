@@ -1,4 +1,4 @@
-import type { Target } from "../../../src/cli/backup/target.ts";
+import type { Target } from "../../../src/cli/backup/targets/target.ts";
 
 /** Lets a target lie about the files that it has, as an eventually consistent provider or a faulty proxy does. */
 export class UnreliableTarget implements Target {

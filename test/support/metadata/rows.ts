@@ -1,6 +1,6 @@
-import { isIntact } from "../../../src/model/metadata/store/checksum.ts";
+import { isIntact } from "../../../src/model/metadata/store/format/checksum.ts";
+import type { VersionRow } from "../../../src/model/metadata/store/format/stored-row.ts";
 import type { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
-import type { VersionRow } from "../../../src/model/metadata/store/stored-row.ts";
 import type { MetadataTable } from "../../../src/model/metadata/store/table.ts";
 import type { Steps } from "../../conformance/steps.ts";
 

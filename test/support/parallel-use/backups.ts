@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readContent } from "../../../src/cli/backup/contents.ts";
-import { FolderTarget } from "../../../src/cli/backup/folder-target.ts";
 import type { Saved, SavedObject } from "../../../src/cli/backup/lines.ts";
 import { listSnapshots, readSnapshot } from "../../../src/cli/backup/snapshot.ts";
+import { FolderTarget } from "../../../src/cli/backup/targets/folder-target.ts";
 import { Cipher, plainSize } from "../../../src/dht/replica/cipher.ts";
 import type { Client } from "./client.ts";
 import { expectBody } from "./content.ts";

@@ -27,17 +27,17 @@ const BANS: readonly Ban[] = [
   {
     pattern: /\bconsole\./,
     reason: "take a Logger",
-    allowed: ["src/core/check-node.ts", "src/server/node/run-node.ts"],
+    allowed: ["src/core/runtime/check-node.ts", "src/server/node/run-node.ts"],
   },
   {
     pattern: /\bprocess\.exit\(/,
     reason: "return, or throw",
-    allowed: ["src/core/check-node.ts", "src/server/node/run-node.ts", "src/cli/commands/output.ts"],
+    allowed: ["src/core/runtime/check-node.ts", "src/server/node/run-node.ts", "src/cli/commands/output.ts"],
   },
   {
     pattern: /(?<!createRequire\()\bimport\.meta\b/,
     reason: "in a bundle, only programFile finds a file",
-    allowed: ["src/core/program-files.ts"],
+    allowed: ["src/core/runtime/program-files.ts"],
   },
   {
     pattern: /^ {2}\w+(\?: \(.*=>.*|: \(.*=>.* = .*);$/,

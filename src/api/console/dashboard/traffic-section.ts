@@ -1,6 +1,6 @@
 import { formatMs, formatNumber, formatRate } from "../../../core/format.ts";
-import { added, countIn, percentileMs, STEP_SECONDS, sumOf } from "../../../core/traffic.ts";
 import { type Html, html } from "../../http/html.ts";
+import { added, countIn, percentileMs, STEP_SECONDS, sumOf } from "../../serving/traffic.ts";
 import type { ClusterSnapshot } from "../../status/snapshot.ts";
 
 interface Line {

@@ -5,7 +5,7 @@ import { FINGERPRINT_BYTES } from "../../../core/hashing/fingerprinter.ts";
 import type { Key } from "../../../core/key.ts";
 import { SEND_JOB_TIMEOUT_MS } from "../../../core/limits.ts";
 import type { Logger } from "../../../core/log.ts";
-import { programModule } from "../../../core/program-files.ts";
+import { programModule } from "../../../core/runtime/program-files.ts";
 import { Thread } from "../../../core/threads/thread.ts";
 import type { ByteRange } from "../../../dht/peer/peer.ts";
 import type { FileExtent } from "../../../dht/replica/file-chunks.ts";

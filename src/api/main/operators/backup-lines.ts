@@ -8,7 +8,7 @@ import { allKeys } from "../../../dht/blobs/all-keys.ts";
 import { type JournalCursor, parseJournalCursor } from "../../../dht/peer/journal-protocol.ts";
 import { parseJsonObject } from "../../../dht/peer/protocol.ts";
 import { asStored } from "../../../model/encryption/hashes.ts";
-import { storedFormOf } from "../../../model/metadata/store/codec.ts";
+import { storedFormOf } from "../../../model/metadata/store/format/codec.ts";
 import type { SavedVersion } from "../../../model/metadata/store/lists.ts";
 import type { BackupLine } from "../../schemas/backup.ts";
 import { positionIn } from "../../schemas/restore-line.ts";

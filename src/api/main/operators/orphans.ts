@@ -1,6 +1,6 @@
 import type { Response } from "express";
 import { messageOf } from "../../../core/errors.ts";
-import { kindOfSize } from "../../../model/metadata/store/codec.ts";
+import { kindOfSize } from "../../../model/metadata/store/format/codec.ts";
 import type { Orphan, ScanOptions, ScanPart } from "../../../model/objects/gc/orphans.ts";
 import { holdPass } from "../../http/transfer/request-memory.ts";
 import { sendLines } from "../../http/transfer/responses.ts";

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { Header } from "tar-stream";
-import { late } from "../../../core/late.ts";
+import { late } from "../../../core/runtime/late.ts";
 import { notImplemented, S3Error } from "../errors.ts";
 
 const tarLibrary = late<typeof import("tar-stream")>("tar-stream");

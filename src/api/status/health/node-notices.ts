@@ -1,6 +1,6 @@
 import { formatBytes, formatCount, formatSeconds } from "../../../core/format.ts";
 import { UPLOADS_FAILING_COUNT } from "../../../core/limits.ts";
-import { SHARE_REMEDY } from "../../../core/network-share.ts";
+import { SHARE_REMEDY } from "../../../core/system/network-share.ts";
 import { doubtAboutNames } from "../readiness.ts";
 import { hasRetired, isFetchingMetadata, type Status } from "../status.ts";
 import { aboutCertificate } from "./certificate-notices.ts";

@@ -12,7 +12,7 @@ import { DamagedFile, EXTENSION, readLines, writeLines } from "../line-file.ts";
 import type { SavedBlob } from "../lines.ts";
 import { BLOBS_MARKER } from "../snapshot.ts";
 import type { CatalogEntry } from "../snapshots/catalog.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { changeMs } from "./change-file.ts";
 
 export const BLOB_LISTS = "blobs/";

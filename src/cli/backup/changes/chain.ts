@@ -1,5 +1,5 @@
 import { hasCode } from "../../../core/errors.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { type ChangeFile, isComplete, verifyChanges } from "./change-file.ts";
 
 /** A change file and its ancestors, the oldest first. The empty chain stands for the snapshot alone. */

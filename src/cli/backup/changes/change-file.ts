@@ -4,7 +4,7 @@ import type { Vector } from "../../../dht/peer/replication-protocol.ts";
 import { DamagedFile, EXTENSION, readLines, writeLines } from "../line-file.ts";
 import type { Line, SavedBlob } from "../lines.ts";
 import { FORMAT, FORMAT_MARKER, snapshotMs, snapshotName } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 
 export const CHANGES = "changes/";
 

@@ -3,7 +3,7 @@ import { ignoring } from "../../../core/errors.ts";
 import { hasPosition } from "../cluster-info.ts";
 import type { Header } from "../snapshot.ts";
 import { type CatalogEntry, stateMsOf } from "../snapshots/catalog.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { listBlobLists, listsAfter } from "./blob-lists.ts";
 import { changeMs, listChanges, verifyChanges } from "./change-file.ts";
 

@@ -6,7 +6,7 @@ import { KeyTable } from "../../../dht/storage/key-table.ts";
 import { type ChangedKey, isVersion, type Line, type Saved, type SavedObject, type SavedVersion } from "../lines.ts";
 import { compareLocations } from "../restoring/listed-objects.ts";
 import { readSnapshot } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import type { Chain } from "./chain.ts";
 import { readChanges } from "./change-file.ts";
 

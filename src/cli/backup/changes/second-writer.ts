@@ -14,7 +14,7 @@ import type { Vector } from "../../../dht/peer/replication-protocol.ts";
 import { hasPosition } from "../cluster-info.ts";
 import type { CatalogEntry } from "../snapshots/catalog.ts";
 import { lastSecondWriterReport, sinceAccepted } from "../snapshots/losses.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { lastStateOf } from "./rollback.ts";
 
 /** A change file of another cluster is among those of this one. No more may be added to that snapshot. */

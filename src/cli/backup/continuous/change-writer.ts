@@ -27,10 +27,10 @@ import { listErasureMarks, precedesErasure } from "../erasure-marks.ts";
 import { hasData, sizeOf } from "../lines.ts";
 import { Lock } from "../lock.ts";
 import { Saver, type SaverOptions } from "../saver.ts";
-import type { SharedTarget } from "../shared-target.ts";
 import { readSnapshot } from "../snapshot.ts";
 import { type CatalogEntry, stateMsOf } from "../snapshots/catalog.ts";
-import type { Target } from "../target.ts";
+import type { SharedTarget } from "../targets/shared-target.ts";
+import type { Target } from "../targets/target.ts";
 
 /** A new chain begins after this many files. That limits what a restore reads, and for how long a lost file matters. */
 const CHAIN_MAX_COUNT = 60;

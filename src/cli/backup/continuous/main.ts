@@ -10,8 +10,8 @@ import { CaskError, messageOf } from "../../../core/errors.ts";
 import { memorySizes, setBudget } from "../../../core/memory/budget.ts";
 import { runFrugally } from "../../../core/memory/frugal-runtime.ts";
 import { CONTENTS } from "../contents.ts";
-import { openTarget } from "../open-target.ts";
-import type { Target } from "../target.ts";
+import { openTarget } from "../targets/open-target.ts";
+import type { Target } from "../targets/target.ts";
 import { Rounds } from "./rounds.ts";
 
 /** The time to remove the lock and unfinished uploads, if the node has died. A node that stops allows less. */

@@ -3,12 +3,12 @@ import type { KeepRule } from "../../../config/backup-setting.ts";
 import { messageOf } from "../../../core/errors.ts";
 import { formatCount } from "../../../core/format.ts";
 import { DAY_MS } from "../../../core/limits.ts";
-import { withAdviceIfFull } from "../full-target.ts";
-import { type RemovalOptions, removeOld } from "../keep.ts";
-import { MIN_AGE_MS } from "../retention.ts";
+import { type RemovalOptions, removeOld } from "../pruning/keep.ts";
+import { MIN_AGE_MS } from "../pruning/retention.ts";
 import { snapshotMs } from "../snapshot.ts";
 import type { CatalogEntry } from "../snapshots/catalog.ts";
 import { lastLoss } from "../snapshots/losses.ts";
+import { withAdviceIfFull } from "../targets/full-target.ts";
 import type { RoundContext } from "./change-writer.ts";
 import { Chore } from "./chore.ts";
 

@@ -3,7 +3,7 @@ import { encryptedSize } from "../../../dht/replica/cipher.ts";
 import { CONTENTS } from "../contents.ts";
 import { DamagedFile } from "../line-file.ts";
 import { SNAPSHOTS } from "../snapshot.ts";
-import type { FormerVersion, FormerVersions, Target } from "../target.ts";
+import type { FormerVersion, FormerVersions, Target } from "../targets/target.ts";
 import { KEY_PATH, readKeyFile } from "./key-file.ts";
 import { TargetKey } from "./target-key.ts";
 import { findKey, findOrCreateKey, KeyFileLost, type Unlocked, type UnlockOptions } from "./unlock.ts";

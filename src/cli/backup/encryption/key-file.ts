@@ -8,7 +8,7 @@ import { KIB, MIB } from "../../../core/limits.ts";
 import type { Random } from "../../../core/random.ts";
 import { decodeText } from "../../../core/text.ts";
 import { Cipher, KEY_BYTES } from "../../../dht/replica/cipher.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 
 export const KEY_FOLDER = "cask-key/";
 export const KEY_PATH = `${KEY_FOLDER}key.json`;

@@ -3,7 +3,7 @@ import { basename, dirname, join } from "node:path";
 import type { EncryptedBackup } from "../../../api/schemas/backup.ts";
 import { CaskError } from "../../../core/errors.ts";
 import { listSnapshots } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 
 /**
  * Rejects with BAD_CONFIG rather than let a command without a password write to the target that the cluster encrypts.

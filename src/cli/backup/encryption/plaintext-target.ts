@@ -1,7 +1,7 @@
 import { CaskError } from "../../../core/errors.ts";
 import { EXTENSION } from "../line-file.ts";
 import { SNAPSHOTS } from "../snapshot.ts";
-import type { FormerVersions, Target } from "../target.ts";
+import type { FormerVersions, Target } from "../targets/target.ts";
 import { KEY_FOLDER, KEY_PATH } from "./key-file.ts";
 import { SUFFIX } from "./target-key.ts";
 import { ENCRYPTION_MARKER } from "./unlock.ts";

@@ -11,7 +11,7 @@ import { CONTENTS, contentAt } from "../contents.ts";
 import { EXTENSION } from "../line-file.ts";
 import { Lock } from "../lock.ts";
 import { SNAPSHOTS } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { KEY_PATH, readKeyFile, unwrapKey, wrapKey, writeKeyFile } from "./key-file.ts";
 import { SUFFIX, TargetKey } from "./target-key.ts";
 

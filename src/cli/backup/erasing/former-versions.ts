@@ -13,7 +13,7 @@ import { CHANGES } from "../changes/change-file.ts";
 import { CONTENTS, contentAt, tableKeyOf } from "../contents.ts";
 import { EXTENSION, readLines } from "../line-file.ts";
 import { FORMAT, SNAPSHOTS } from "../snapshot.ts";
-import type { FormerVersion, FormerVersions, Target } from "../target.ts";
+import type { FormerVersion, FormerVersions, Target } from "../targets/target.ts";
 import { isErased } from "./erased-lines.ts";
 import type { Survey, SurveyOptions } from "./survey.ts";
 

@@ -11,7 +11,7 @@ import { CaskError } from "../../../core/errors.ts";
 import { writeLines } from "../line-file.ts";
 import { STOP_MARKER, snapshotPath } from "../snapshot.ts";
 import { type CatalogEntry, hasGeneratedName } from "../snapshots/catalog.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 
 /** The first format whose writers heed the marks. */
 const MARK_FORMAT = 7;

@@ -6,11 +6,11 @@ import { KeyTable } from "../../../dht/storage/key-table.ts";
 import { listsAfter, readBlobLists } from "../changes/blob-lists.ts";
 import { newestIntactChain } from "../changes/chain.ts";
 import { readState } from "../changes/saved-state.ts";
-import type { IndexFiles } from "../index-files.ts";
 import { hasData, type Line } from "../lines.ts";
+import type { IndexFiles } from "../pruning/index-files.ts";
 import { hasGeneratedName } from "../snapshots/catalog.ts";
 import { changesFor } from "../snapshots/find-snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { isErased } from "./erased-lines.ts";
 
 /** A blob counts as one key with one version. Delete markers don't count. */

@@ -2,7 +2,7 @@ import { lstatSync, mkdirSync } from "node:fs";
 import { link, mkdir, mkdtemp, open, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { asCaskError, CaskError, hasCode } from "../../../core/errors.ts";
-import { lockAdviceFor } from "../../../core/network-share.ts";
+import { lockAdviceFor } from "../../../core/system/network-share.ts";
 import { type HeldLock, lockFolder } from "../../../dht/storage/fs/folder-lock.ts";
 import type { FileSystemLimits } from "./paths.ts";
 

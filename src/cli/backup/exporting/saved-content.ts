@@ -6,7 +6,7 @@ import type { Keyring } from "../../../model/encryption/keyring.ts";
 import { algorithmOf, contentAt, contentPath, hashOfChunks, readContent } from "../contents.ts";
 import type { SavedBlob, SavedObject } from "../lines.ts";
 import { paced, type Rate } from "../streams/paced.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 
 export interface ContentSource {
   readonly target: Target;

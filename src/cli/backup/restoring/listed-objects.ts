@@ -1,6 +1,6 @@
 import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { DIFFERENCE_MAX_MS } from "../../../model/metadata/store/cluster-clock.ts";
-import { decodePublication } from "../../../model/metadata/store/codec.ts";
+import { decodePublication } from "../../../model/metadata/store/format/codec.ts";
 import type { SavedObject, VersionState } from "../lines.ts";
 import type { ListedObject } from "../listing.ts";
 

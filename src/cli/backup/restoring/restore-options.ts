@@ -1,6 +1,6 @@
 import type { Cask } from "../../../client/cask-on-node.ts";
 import type { Clock } from "../../../core/async/clock.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 
 /**
  * The option of the CLI that messages name, wherever a restore leaves out or keeps access that differs from the

@@ -8,7 +8,7 @@ import type { SealedPolicy } from "../../../model/iam/iam-records.ts";
 import { readContent } from "../contents.ts";
 import { paced, type Rate } from "../streams/paced.ts";
 import { plainFetch } from "../streams/plain-fetch.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 
 const SAMPLE_MIN_COUNT = 16;
 

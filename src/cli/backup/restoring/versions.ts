@@ -1,6 +1,6 @@
 import type { RestoreLine } from "../../../api/schemas/backup.ts";
 import type { BucketSettings } from "../../../model/buckets/settings.ts";
-import { decodePublication } from "../../../model/metadata/store/codec.ts";
+import { decodePublication } from "../../../model/metadata/store/format/codec.ts";
 import { compareOrders, stemOf } from "../../../model/metadata/store/order.ts";
 import type { RestoredObject, RestoredVersion } from "../../../model/objects/restore.ts";
 import {

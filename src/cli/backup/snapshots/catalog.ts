@@ -1,7 +1,7 @@
 import { inOrder } from "../../../core/async/concurrently.ts";
 import { CaskError } from "../../../core/errors.ts";
 import { type Header, listSnapshots, readBeginning, snapshotMs, snapshotPath } from "../snapshot.ts";
-import { type Target, unfoundFile } from "../target.ts";
+import { type Target, unfoundFile } from "../targets/target.ts";
 
 const CONCURRENCY = 8;
 

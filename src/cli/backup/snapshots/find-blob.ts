@@ -8,7 +8,7 @@ import { changeMs } from "../changes/change-file.ts";
 import { readState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
 import { readSnapshot } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { type CatalogEntry, readCatalog, stateMsOf } from "./catalog.ts";
 import type { Candidate } from "./choice.ts";
 import { candidatesFor, changesFor, matchingName, type SnapshotQuery } from "./find-snapshot.ts";

@@ -7,7 +7,7 @@ import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
 import { isVersion, type Saved } from "../lines.ts";
 import { snapshotMs, snapshotPath } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { optionsOf } from "../timeline/timeline.ts";
 import { type CatalogEntry, hasGeneratedName, readCatalog, snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf, laterThan, nextToTry, withEmptiedStates } from "./choice.ts";

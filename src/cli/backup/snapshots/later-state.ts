@@ -8,7 +8,7 @@ import { findRollback } from "../changes/rollback.ts";
 import { readState } from "../changes/saved-state.ts";
 import type { Saved } from "../lines.ts";
 import { listSnapshots } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { optionsOf } from "../timeline/timeline.ts";
 import { hasGeneratedName, snapshotsOf, stateMsOf } from "./catalog.ts";
 import { type Candidate, changesUntilOf, lastAdditionTo, laterThan } from "./choice.ts";

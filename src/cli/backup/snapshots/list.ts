@@ -2,7 +2,7 @@ import { CaskError } from "../../../core/errors.ts";
 import { readState } from "../changes/saved-state.ts";
 import type { Saved } from "../lines.ts";
 import { readSnapshot } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { type RestorePoint, Timeline, type TimelineOptions } from "../timeline/timeline.ts";
 import { type CatalogEntry, readCatalog, snapshotsOf } from "./catalog.ts";
 import { Totals } from "./comparison.ts";

@@ -3,7 +3,7 @@
 import { ignoring } from "../../../core/errors.ts";
 import { quoted } from "../../../core/printable.ts";
 import { readSnapshot } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import type { CatalogEntry } from "./catalog.ts";
 import { collectedSince, compare, mayHaveShrunk, type NewSnapshot } from "./comparison.ts";
 

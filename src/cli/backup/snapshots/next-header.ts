@@ -5,7 +5,7 @@ import { newestIntactChain } from "../changes/chain.ts";
 import { listChanges } from "../changes/change-file.ts";
 import { readState } from "../changes/saved-state.ts";
 import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { type CatalogEntry, hasGeneratedName, snapshotsOf } from "./catalog.ts";
 import { lastAdditionTo } from "./choice.ts";
 import { type Comparison, collectedSince, compare, type NewSnapshot } from "./comparison.ts";

@@ -8,7 +8,7 @@ import { changeMs } from "../changes/change-file.ts";
 import { readState, type SavedState } from "../changes/saved-state.ts";
 import type { Saved } from "../lines.ts";
 import { readSnapshot } from "../snapshot.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { type LossHistory, readLossHistory } from "../timeline/before-loss.ts";
 import { optionsOf, type RestorePoint } from "../timeline/timeline.ts";
 import { snapshotsOf, stateMsOf } from "./catalog.ts";

@@ -2,7 +2,7 @@
 
 import type { Key } from "../../../core/key.ts";
 import type { Candidate } from "../snapshots/choice.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { type Item, ItemTable } from "./item-table.ts";
 import { type RestorePoint, Timeline } from "./timeline.ts";
 

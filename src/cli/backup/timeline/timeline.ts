@@ -21,7 +21,7 @@ import { type Line, sizeOf } from "../lines.ts";
 import { readSnapshot } from "../snapshot.ts";
 import { stateMsOf } from "../snapshots/catalog.ts";
 import type { Candidate } from "../snapshots/choice.ts";
-import type { Target } from "../target.ts";
+import type { Target } from "../targets/target.ts";
 import { type Item, ItemTable } from "./item-table.ts";
 
 /** A day has thousands of small files, so they are read ahead. */

@@ -3,7 +3,7 @@ import { KeyedMutex } from "../../../core/async/keyed-mutex.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { MIB } from "../../../core/limits.ts";
 import { ballastBytesOf, copyRoomOf, type VolumeSpace } from "../../../core/space-policy.ts";
-import { isBtrfs } from "../../../core/statfs.ts";
+import { isBtrfs } from "../../../core/system/statfs.ts";
 import { type FileSystem, withFile, writeAll } from "../fs/file-system.ts";
 import { isNoSpace } from "../fs/storage-error.ts";
 import { incompressibleChunk, measureRoom } from "../fs/test-write.ts";

@@ -1,7 +1,7 @@
 import { accessSync, constants } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { CaskError, messageOf } from "../../../core/errors.ts";
-import { lockAdviceFor } from "../../../core/network-share.ts";
+import { lockAdviceFor } from "../../../core/system/network-share.ts";
 
 const SQLITE_BUSY = 5;
 

@@ -12,7 +12,7 @@ import {
 } from "../../../dht/peer/metadata-protocol.ts";
 import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
 import { isInternal } from "../object-version.ts";
-import { isIntactWireRow } from "../store/checksum.ts";
+import { isIntactWireRow } from "../store/format/checksum.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import type { Replicator } from "./replicator.ts";
 

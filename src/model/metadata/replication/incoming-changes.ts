@@ -5,9 +5,9 @@ import { CaskError, hasCode } from "../../../core/errors.ts";
 import type { ChangesEnd, ChangesPart, VersionRecord } from "../../../dht/peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { beginsBacklog } from "../store/backlog/backlog.ts";
+import { SIDECARS } from "../store/format/predicates.ts";
 import { DELETED_BLOBS } from "../store/gc.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
-import { SIDECARS } from "../store/predicates.ts";
 import { catchingUp } from "../store/sqlite-file.ts";
 import { LAST_PLACE_PURGE, LAST_PURGE } from "../store/versions/horizons.ts";
 

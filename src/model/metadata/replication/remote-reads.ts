@@ -2,7 +2,7 @@ import { withTimeout } from "../../../core/async/deadlines.ts";
 import { CaskError } from "../../../core/errors.ts";
 import { ANSWER_TIMEOUT_MS, type MetadataAnswer, type MetadataQuery } from "../../../dht/peer/metadata-protocol.ts";
 import { spreadReplicas } from "../../../dht/placement/failure-domains.ts";
-import { decodeObject, liveColumnsOf } from "../store/codec.ts";
+import { decodeObject, liveColumnsOf } from "../store/format/codec.ts";
 import type { Listing } from "../store/lists.ts";
 import type { MembersOptions } from "./members.ts";
 

@@ -16,7 +16,6 @@ import { Decider, type DeciderOptions } from "./decider.ts";
 import { Delegation } from "./delegation.ts";
 import { Exchange, type ExchangeHooks } from "./exchange.ts";
 import { Freshness, PATIENCE_MS } from "./freshness.ts";
-import { pendingHandover } from "./handover.ts";
 import type { IncomingOptions } from "./incoming-changes.ts";
 import { laggingVoters } from "./lagging-voters.ts";
 import type { Link } from "./link.ts";
@@ -24,6 +23,7 @@ import { Members, type MembersOptions } from "./members.ts";
 import type { PeerSpeedsOptions } from "./peer-speeds.ts";
 import { type Query, type ReadOptions, Reads } from "./reads.ts";
 import { askPeers, type Question } from "./remote-reads.ts";
+import { pendingResignation } from "./resignation.ts";
 import { Rounds, type RoundsOptions } from "./rounds.ts";
 import { Settled } from "./settled.ts";
 import { Settling } from "./settling.ts";
@@ -174,8 +174,8 @@ export class Replicator {
   }
 
   /** Resolves with what a drain of this node waits for, or null. */
-  pendingHandover(): Promise<string | null> {
-    return pendingHandover(this.quorumOptions());
+  pendingResignation(): Promise<string | null> {
+    return pendingResignation(this.quorumOptions());
   }
 
   /** See `laggingVoters`. */

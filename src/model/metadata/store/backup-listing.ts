@@ -5,13 +5,13 @@ import type { Key } from "../../../core/key.ts";
 import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { covers, type Vector } from "../../../dht/peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { decodeVersion } from "./codec.ts";
+import { decodeVersion } from "./format/codec.ts";
+import { IS_VERSION } from "./format/predicates.ts";
+import { OPEN, type VersionRow } from "./format/stored-row.ts";
 import { changedBanRows, DELETED_BLOBS, deletedByKey } from "./gc.ts";
 import { currentVersions, find, NONCURRENT_OF_KEY, type SavedVersion } from "./lists.ts";
-import { IS_VERSION } from "./predicates.ts";
 import { readRecord } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { OPEN, type VersionRow } from "./stored-row.ts";
 import { has, vectorsFor, versionVector } from "./version-vectors.ts";
 
 /** The changes that one step examines. Requests wait for each step. */

@@ -4,9 +4,9 @@
 
 import type { Key } from "../../../core/key.ts";
 import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
-import { decodeDetails } from "./codec.ts";
+import { decodeDetails } from "./format/codec.ts";
+import type { VersionRow } from "./format/stored-row.ts";
 import type { MetadataStore } from "./metadata-store.ts";
-import type { VersionRow } from "./stored-row.ts";
 
 const ROWS_AFTER = "SELECT id, bucket, name, details FROM versions WHERE id > ? ORDER BY id";
 const ANY_HASH = /sha1:[0-9a-f]{40}/g;

@@ -28,11 +28,11 @@ import { text } from "../../../core/json.ts";
 import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { collection, json, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { detailsOf, encodeOrder, publishedIn } from "./codec.ts";
+import { detailsOf, encodeOrder, publishedIn } from "./format/codec.ts";
+import { LIVE, type NewVersion, NONCURRENT } from "./format/stored-row.ts";
 import { compareOrders, ID_TIME_CHARS, timeOfId } from "./order.ts";
 import { decodeRecord, encodeRecord, readRecord, recordEntries } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { LIVE, type NewVersion, NONCURRENT } from "./stored-row.ts";
 
 export const DELETED_BUCKETS_ROW = "deleted-buckets/";
 

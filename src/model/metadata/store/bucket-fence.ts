@@ -9,11 +9,11 @@ import { collection } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { deletionsOf, hasMissedDeletion, SETTINGS_CHANGES } from "./bucket-deletions.ts";
 import { DIFFERENCE_MAX_MS } from "./cluster-clock.ts";
-import { detailsOf, isMarkerRow } from "./codec.ts";
+import { detailsOf, isMarkerRow } from "./format/codec.ts";
+import { LIVE, type NewVersion } from "./format/stored-row.ts";
 import { after } from "./lists.ts";
 import { timeOfId } from "./order.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { LIVE, type NewVersion } from "./stored-row.ts";
 
 /** A key is the bucket, a slash, and a version id that identifies the request. */
 export const FENCES = collection("bucket-fences/", {});

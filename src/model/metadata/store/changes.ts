@@ -12,7 +12,8 @@ import {
 } from "../object-version.ts";
 import { dueMark, SETTINGS_CHANGES } from "./bucket-deletions.ts";
 import { isChangeFencedOff, isFencedOff } from "./bucket-fence.ts";
-import { isIntact } from "./checksum.ts";
+import { newStamp } from "./events/stamps.ts";
+import { isIntact } from "./format/checksum.ts";
 import {
   decodeDetails,
   decodeHistory,
@@ -24,17 +25,24 @@ import {
   newVersionOf,
   publishedIn,
   withoutParts,
-} from "./codec.ts";
-import { publishedDetails, readingsToStore, withAccessTime, withAttributes } from "./details-updates.ts";
-import { newStamp } from "./events/stamps.ts";
+} from "./format/codec.ts";
+import { publishedDetails, readingsToStore, withAccessTime, withAttributes } from "./format/details-updates.ts";
+import { COUNTED, IS_OBJECT, LAST_USE, LIVE_OF_KEY } from "./format/predicates.ts";
+import { NONCURRENT_TOTALS, SCHEMA } from "./format/schema.ts";
+import {
+  type CheckedColumns,
+  GONE,
+  LIVE,
+  type NewVersion,
+  NONCURRENT,
+  OPEN,
+  type VersionRow,
+} from "./format/stored-row.ts";
 import { after, find, knownDeletion, lastRows, version } from "./lists.ts";
 import { beginEpoch } from "./local-state.ts";
 import { compareOrders, idAt, orderAfter } from "./order.ts";
-import { COUNTED, IS_OBJECT, LAST_USE, LIVE_OF_KEY } from "./predicates.ts";
 import { end, liveRowOf, put, rowOf, update } from "./rows.ts";
-import { NONCURRENT_TOTALS, SCHEMA } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { type CheckedColumns, GONE, LIVE, type NewVersion, NONCURRENT, OPEN, type VersionRow } from "./stored-row.ts";
 import { nextChange } from "./version-vectors.ts";
 import { arrange, isOfHistory, latestNoncurrent } from "./versions/current-version.ts";
 import { applyInheritance } from "./versions/inheritance.ts";

@@ -16,15 +16,15 @@ import {
 import { deletionsOf, hasMissedDeletion } from "./bucket-deletions.ts";
 import { isFencedOff } from "./bucket-fence.ts";
 import { lastPublishedMs, markIfOutlived, publishable, publishOrdered } from "./changes.ts";
-import { decodeDetails, decodeVersion, encodeDetails, liveColumnsOf, markerOf } from "./codec.ts";
-import { publishedDetails, readingsToStore } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
+import { decodeDetails, decodeVersion, encodeDetails, liveColumnsOf, markerOf } from "./format/codec.ts";
+import { publishedDetails, readingsToStore } from "./format/details-updates.ts";
+import { LIVE, type NewVersion } from "./format/stored-row.ts";
 import { isExactly } from "./lists.ts";
 import { LOWEST_ORDER, orderAfter } from "./order.ts";
 import { rowsOfUpdate } from "./record-updates.ts";
 import { put, rowOf, update } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { LIVE, type NewVersion } from "./stored-row.ts";
 import type { Change } from "./version-vectors.ts";
 import { amend, amended } from "./versions/amendments.ts";
 import { latestVersionOf } from "./versions/current-version.ts";

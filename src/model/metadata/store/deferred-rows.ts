@@ -1,8 +1,8 @@
 import { KIB } from "../../../core/limits.ts";
 import { hasEncryption } from "../../../dht/peer/encryption-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import type { NewVersion } from "./format/stored-row.ts";
 import type { MetadataStore } from "./metadata-store.ts";
-import type { NewVersion } from "./stored-row.ts";
 
 export const DEFERRED_MAX_BYTES = 64 * KIB;
 

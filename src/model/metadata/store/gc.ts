@@ -9,14 +9,11 @@ import { collection } from "../collection.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS, partsOf, uploadOf } from "../internal-objects.ts";
 import { type MetadataRow, type ObjectDetails, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
-import { isIntact, isIntactWireRow } from "./checksum.ts";
-import { blobsOf, decodeDetails, decodeObject, decodeRow, isMarkerRow, newVersionOf } from "./codec.ts";
 import { hasOpenProposal } from "./decisions.ts";
-import { withoutContentHashes } from "./details-updates.ts";
 import { unneededRows } from "./events/purging.ts";
-import { after, isExactly, list, version } from "./lists.ts";
-import { indexOr } from "./optional-indexes.ts";
-import { idAt } from "./order.ts";
+import { isIntact, isIntactWireRow } from "./format/checksum.ts";
+import { blobsOf, decodeDetails, decodeObject, decodeRow, isMarkerRow, newVersionOf } from "./format/codec.ts";
+import { withoutContentHashes } from "./format/details-updates.ts";
 import {
   FOLLOWS_RULE,
   HAS_NO_CONTENT,
@@ -27,11 +24,14 @@ import {
   PUBLISHED_MS,
   SIDECARS,
   WAS_ABORTED,
-} from "./predicates.ts";
+} from "./format/predicates.ts";
+import { GONE, LIVE, OPEN, STATES, type VersionRow } from "./format/stored-row.ts";
+import { after, isExactly, list, version } from "./lists.ts";
+import { indexOr } from "./optional-indexes.ts";
+import { idAt } from "./order.ts";
 import { readRecord } from "./record-rows.ts";
 import { end, rowOf } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { GONE, LIVE, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 import { hasTombstonesBefore, removeTombstonesBefore } from "./tombstones.ts";
 import { expanded, joinVector, vectorsFor } from "./version-vectors.ts";
 import { noteRemoval } from "./versions/erasure.ts";

@@ -1,7 +1,7 @@
 /** Counts the versions per encryption key, so that a starting node knows which keys it needs without a full scan. */
 
 import { FORMER_CONTENTS } from "../internal-objects.ts";
-import { IS_NOT_ABORTED } from "./predicates.ts";
+import { IS_NOT_ABORTED } from "./format/predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** Parts are not counted, because the row of their multipart upload is. */

@@ -18,9 +18,7 @@ import {
   isMarkerRow,
   isObjectSize,
   withoutParts,
-} from "./codec.ts";
-import { indexOr } from "./optional-indexes.ts";
-import { ENDED_RANK, RANK } from "./order.ts";
+} from "./format/codec.ts";
 import {
   COUNTED,
   HAS_ENDED,
@@ -32,11 +30,13 @@ import {
   LAST_USE,
   LIVE_OF_KEY,
   PARTS,
-} from "./predicates.ts";
+} from "./format/predicates.ts";
+import { NONCURRENT_TOTALS } from "./format/schema.ts";
+import { GONE, LIVE, NONCURRENT, OPEN, type RankedRow, type VersionRow } from "./format/stored-row.ts";
+import { indexOr } from "./optional-indexes.ts";
+import { ENDED_RANK, RANK } from "./order.ts";
 import type { ScanBudget } from "./scan-budget.ts";
-import { NONCURRENT_TOTALS } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { GONE, LIVE, NONCURRENT, OPEN, type RankedRow, type VersionRow } from "./stored-row.ts";
 
 export interface ListOptions {
   readonly prefix?: string;

@@ -6,11 +6,11 @@
 
 import type { VersionRecord, VersionState } from "../../../dht/peer/replication-protocol.ts";
 import { isProtected, madePrivateMs, type Publication } from "../object-version.ts";
-import { isIntact, isPlausible } from "./checksum.ts";
-import { decodeHistory, kindOfSize, type RowHistory } from "./codec.ts";
-import { MUTABLE_ATTRIBUTES, type MutableAttribute, withAttributesFrom } from "./details-updates.ts";
+import { isIntact, isPlausible } from "./format/checksum.ts";
+import { decodeHistory, kindOfSize, type RowHistory } from "./format/codec.ts";
+import { MUTABLE_ATTRIBUTES, type MutableAttribute, withAttributesFrom } from "./format/details-updates.ts";
+import { type CheckedColumns, GONE, LIVE, NONCURRENT, OPEN, STATES, type VersionRow } from "./format/stored-row.ts";
 import { compareTexts } from "./order.ts";
-import { type CheckedColumns, GONE, LIVE, NONCURRENT, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 
 export type MergeOutcome =
   /** The local copy stays as it is. */

@@ -1,15 +1,15 @@
 /** Stores one row of a peer, as `merge-rule.ts` decides. */
 
 import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
-import { isIntact, isIntactWireRow } from "./checksum.ts";
-import { detailsOf, hasChangedAttributes, isObjectSize } from "./codec.ts";
 import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
+import { isIntact, isIntactWireRow } from "./format/checksum.ts";
+import { detailsOf, hasChangedAttributes, isObjectSize } from "./format/codec.ts";
+import { GONE, OPEN, STATES, type VersionRow } from "./format/stored-row.ts";
 import { noteDeletedBlobs } from "./gc.ts";
 import { mergeRows, withLaterAttributes } from "./merge-rule.ts";
 import { hasCollectedBlobs, reviveBlobs } from "./revived-blobs.ts";
 import { end, put, putOver, rowOf, update } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { GONE, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 import { type Change, changeOf } from "./version-vectors.ts";
 import { applyInheritance } from "./versions/inheritance.ts";
 import { mergeContent } from "./versions/rewrites.ts";

@@ -22,9 +22,9 @@ import { Backlog, type BacklogSizes, beginsBacklog, endedEarly } from "./backlog
 import type { BackupItem, BackupQuery } from "./backup-listing.ts";
 import { type ClockView, ClusterClock } from "./cluster-clock.ts";
 import { type Condition, PROPOSAL_ID } from "./decisions.ts";
+import { PARTS, SIDECARS } from "./format/predicates.ts";
 import { missingIndexes } from "./optional-indexes.ts";
 import { ID_TIME_CHARS, idAt } from "./order.ts";
-import { PARTS, SIDECARS } from "./predicates.ts";
 import { Records } from "./records.ts";
 import { REGISTERS } from "./registers.ts";
 import { type FullDiskHooks, MetadataRoom } from "./room.ts";

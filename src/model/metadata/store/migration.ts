@@ -8,8 +8,8 @@
  */
 
 import { trackPurgedEvents } from "./events/purged-events.ts";
+import { FORMAT, NONCURRENT_COUNTING } from "./format/schema.ts";
 import { countKeyUses } from "./key-uses.ts";
-import { FORMAT, NONCURRENT_COUNTING } from "./schema.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** A series that continues after it was retired is in the version vector again. */

@@ -2,11 +2,11 @@
 
 import { FORMER_CONTENTS } from "../internal-objects.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import { IS_NOT_ABORTED, IS_NOT_MARKER } from "./format/predicates.ts";
+import { GONE } from "./format/stored-row.ts";
 import { keyUses } from "./key-uses.ts";
 import { indexOr } from "./optional-indexes.ts";
-import { IS_NOT_ABORTED, IS_NOT_MARKER } from "./predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { GONE } from "./stored-row.ts";
 import { horizonMs, purgedMs } from "./versions/horizons.ts";
 
 /**

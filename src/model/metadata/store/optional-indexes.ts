@@ -3,10 +3,10 @@
  * without them, because a node with a full disk must still be able to delete objects.
  */
 
+import { COUNTED, HAS_ENDED, IS_NOT_MARKER, IS_PENDING } from "./format/predicates.ts";
+import { GONE } from "./format/stored-row.ts";
 import { ENDED_RANK } from "./order.ts";
-import { COUNTED, HAS_ENDED, IS_NOT_MARKER, IS_PENDING } from "./predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { GONE } from "./stored-row.ts";
 
 const DEFINITIONS = {
   pending: `(bucket, name, id) WHERE ${IS_PENDING}`,

@@ -10,13 +10,13 @@ import {
   type Vector,
   type VersionRecord,
 } from "../../../dht/peer/replication-protocol.ts";
-import { isObjectSize, wireRowOf } from "./codec.ts";
 import { purgedEvents } from "./events/purged-events.ts";
+import { isObjectSize, wireRowOf } from "./format/codec.ts";
+import { IS_OBJECT } from "./format/predicates.ts";
+import { LIVE, NONCURRENT, type NumberedRow, STATES } from "./format/stored-row.ts";
 import { countObjects } from "./lists.ts";
 import { epochOf, isComplete } from "./local-state.ts";
-import { IS_OBJECT } from "./predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { LIVE, NONCURRENT, type NumberedRow, STATES } from "./stored-row.ts";
 import { has, vectorsFor, versionVector } from "./version-vectors.ts";
 
 /** The rows that are counted between two parts. */

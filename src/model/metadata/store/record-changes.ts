@@ -2,8 +2,8 @@
 
 import { below, type Vector } from "../../../dht/peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import { OPEN } from "./format/stored-row.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { OPEN } from "./stored-row.ts";
 import { versionVector } from "./version-vectors.ts";
 
 /** `internalChanges` reads at most so many rows of a series. */

@@ -4,12 +4,12 @@ import * as v from "valibot";
 import { KIB } from "../../../core/limits.ts";
 import type { Collection, Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { hasChecksum, isIntact } from "./checksum.ts";
-import { decodeObject, isMarkerRow } from "./codec.ts";
+import { hasChecksum, isIntact } from "./format/checksum.ts";
+import { decodeObject, isMarkerRow } from "./format/codec.ts";
+import { FOLLOWS_RULE, LIVE_OF_KEY, MODIFIED, PARTS, SIDECARS } from "./format/predicates.ts";
+import { LIVE, type NewVersion, type VersionRow } from "./format/stored-row.ts";
 import { after } from "./lists.ts";
-import { FOLLOWS_RULE, LIVE_OF_KEY, MODIFIED, PARTS, SIDECARS } from "./predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { LIVE, type NewVersion, type VersionRow } from "./stored-row.ts";
 
 const CORRUPT = { state: "unknown", reason: "corrupt" } as const;
 

@@ -1,11 +1,11 @@
 /** Evaluates the conditional update of a record within a transaction. `../update-record.ts` makes such updates. */
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { lastPublishedMs, publishable, publishOrdered } from "./changes.ts";
-import { publishedDetails, readingsToStore } from "./details-updates.ts";
+import { publishedDetails, readingsToStore } from "./format/details-updates.ts";
+import type { NewVersion } from "./format/stored-row.ts";
 import { LOWEST_ORDER, orderAfter } from "./order.ts";
 import { recordEntries, revisionOf } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import type { NewVersion } from "./stored-row.ts";
 import { latestVersionOf } from "./versions/current-version.ts";
 
 export interface RecordUpdate {

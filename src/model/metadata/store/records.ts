@@ -7,12 +7,12 @@ import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
 import { type Collection, corruptRecord, isCorrupt, locationOf, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { fencedOff } from "./bucket-fence.ts";
-import { encodeOrder, isMarkerRow, markerOf } from "./codec.ts";
+import { encodeOrder, isMarkerRow, markerOf } from "./format/codec.ts";
+import type { NewVersion } from "./format/stored-row.ts";
 import { after } from "./lists.ts";
 import { idAt } from "./order.ts";
 import { RecordChangeLog } from "./record-changes.ts";
 import { decodeRecord, type Entry, encodeRecord, revisionOf } from "./record-rows.ts";
-import type { NewVersion } from "./stored-row.ts";
 import type { MetadataTable } from "./table.ts";
 
 /** A cached value without the text of its records, such as the default settings of a bucket. */

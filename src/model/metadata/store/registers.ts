@@ -3,14 +3,14 @@
 import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { isIntact } from "./checksum.ts";
-import { decodeHistory, encodeRegister } from "./codec.ts";
-import { publishedDetails } from "./details-updates.ts";
+import { isIntact } from "./format/checksum.ts";
+import { decodeHistory, encodeRegister } from "./format/codec.ts";
+import { publishedDetails } from "./format/details-updates.ts";
+import { LIVE } from "./format/stored-row.ts";
 import { mergedTimeOf } from "./merge-rule.ts";
 import { idAt } from "./order.ts";
 import { put, rowOf, update } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { LIVE } from "./stored-row.ts";
 
 export const REGISTERS = "registers/";
 

@@ -5,11 +5,11 @@
  * The live row is then the later fact, so the node forgets that it has collected them.
  */
 
-import { isIntact } from "./checksum.ts";
-import { decodeDetails } from "./codec.ts";
+import { isIntact } from "./format/checksum.ts";
+import { decodeDetails } from "./format/codec.ts";
+import type { NewVersion } from "./format/stored-row.ts";
 import { liveRowOf } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import type { NewVersion } from "./stored-row.ts";
 
 const FIRST_BLOB = /"parts":\[\{"key":"([^"]+)"/;
 

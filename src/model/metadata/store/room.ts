@@ -3,8 +3,8 @@ import { groupsOf } from "../../../core/groups.ts";
 import { KIB } from "../../../core/limits.ts";
 import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
-import { isObjectSize } from "./codec.ts";
-import { PARTS } from "./predicates.ts";
+import { isObjectSize } from "./format/codec.ts";
+import { PARTS } from "./format/predicates.ts";
 import { FEW_ROWS_BYTES, storedBytesOf, WITH_LOG_FACTOR } from "./row-space.ts";
 import type { BallastShare } from "./writes.ts";
 

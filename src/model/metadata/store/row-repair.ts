@@ -3,15 +3,15 @@
 import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
 import { keepLatest, recount } from "./changes.ts";
-import { columnsOf, hasChecksum, isIntact } from "./checksum.ts";
-import { kindOfSize, wireRowOf } from "./codec.ts";
+import { columnsOf, hasChecksum, isIntact } from "./format/checksum.ts";
+import { kindOfSize, wireRowOf } from "./format/codec.ts";
+import { LIVE_OF_KEY } from "./format/predicates.ts";
+import { type CheckedColumns, GONE, LIVE, NONCURRENT, type NumberedRow, STATES } from "./format/stored-row.ts";
 import { beginEpoch } from "./local-state.ts";
 import { merge } from "./merge.ts";
 import { RANK } from "./order.ts";
-import { LIVE_OF_KEY } from "./predicates.ts";
 import { rowOf } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { type CheckedColumns, GONE, LIVE, NONCURRENT, type NumberedRow, STATES } from "./stored-row.ts";
 
 /** Returns rows in key order for anti-entropy, through the indexes that lookups use. Pauses only between keys. */
 export function page(

@@ -1,13 +1,13 @@
 /** Stores, updates and ends rows of `versions`. Each change gets a number, by which peers pull it. */
 
 import { type Ending, isProtected } from "../object-version.ts";
-import { isIntact } from "./checksum.ts";
-import { ABORTED_COLUMNS, detailsOf } from "./codec.ts";
-import { withEnding } from "./details-updates.ts";
 import { newStamp } from "./events/stamps.ts";
+import { isIntact } from "./format/checksum.ts";
+import { ABORTED_COLUMNS, detailsOf } from "./format/codec.ts";
+import { withEnding } from "./format/details-updates.ts";
+import { GONE, type NewVersion, OPEN, STATES, type VersionRow } from "./format/stored-row.ts";
 import { type RowCopy, supersedes } from "./merge-rule.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { GONE, type NewVersion, OPEN, STATES, type VersionRow } from "./stored-row.ts";
 import { type Change, nextChange } from "./version-vectors.ts";
 
 const INSERT = `INSERT INTO versions (id, bucket, name, state, changed_ms, expires_ms, size, details, series, number)

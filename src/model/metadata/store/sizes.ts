@@ -1,9 +1,9 @@
 /** Reads the sizes of all versions under a prefix, for `cask du`. */
 
+import { GONE, LIVE, NONCURRENT } from "./format/stored-row.ts";
 import { after } from "./lists.ts";
 import { RANK } from "./order.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { GONE, LIVE, NONCURRENT } from "./stored-row.ts";
 
 /** The rows that one statement reads. Each takes a lookup in the table, because no index has the size. */
 export const SIZES_BATCH_COUNT = 100;

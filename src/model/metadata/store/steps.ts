@@ -3,7 +3,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { Pacer } from "../../../core/async/steps.ts";
 import type { MetadataRow, Version } from "../object-version.ts";
-import { blobsOf } from "./codec.ts";
+import { blobsOf } from "./format/codec.ts";
 import type { Listing, ListOptions, ListStep, UploadCursor } from "./lists.ts";
 import type { MetadataStore } from "./metadata-store.ts";
 

@@ -12,11 +12,11 @@ import {
   type Vector,
   type VersionRecord,
 } from "../../../dht/peer/replication-protocol.ts";
+import { IS_OBJECT, IS_VERSION, LIVE_OF_KEY } from "./format/predicates.ts";
+import { LIVE, OPEN } from "./format/stored-row.ts";
 import { after } from "./lists.ts";
 import { recall, remember } from "./local-state.ts";
-import { IS_OBJECT, IS_VERSION, LIVE_OF_KEY } from "./predicates.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { LIVE, OPEN } from "./stored-row.ts";
 
 /** The name of a mark begins with this text. */
 export const MARK = "retired-";

@@ -11,11 +11,11 @@ import type { Buckets } from "../../buckets/buckets.ts";
 import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
 import { isInternal } from "../../metadata/object-version.ts";
 import { NO_CHANGE, type Replicator } from "../../metadata/replication/replicator.ts";
-import { decodeDetails } from "../../metadata/store/codec.ts";
 import { DEFERRED_MAX_BYTES, DEFERRED_MAX_COUNT } from "../../metadata/store/deferred-rows.ts";
+import { decodeDetails } from "../../metadata/store/format/codec.ts";
+import { type RecoveredRow, rowFromFooter } from "../../metadata/store/format/recovery-codec.ts";
+import type { NewVersion } from "../../metadata/store/format/stored-row.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
-import { type RecoveredRow, rowFromFooter } from "../../metadata/store/recovery-codec.ts";
-import type { NewVersion } from "../../metadata/store/stored-row.ts";
 import type { Sidecars } from "../versions/sidecars.ts";
 import { readReplicaFooter } from "./replica-footers.ts";
 

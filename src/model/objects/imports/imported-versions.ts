@@ -3,7 +3,7 @@ import { importedId } from "../../metadata/foreign-ids.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import type { Lock, ObjectAttributes, Version } from "../../metadata/object-version.ts";
 import type { Known } from "../../metadata/replication/replicator.ts";
-import type { NewVersion } from "../../metadata/store/stored-row.ts";
+import type { NewVersion } from "../../metadata/store/format/stored-row.ts";
 import { CHANGED_IN_CASK, type ImportedRow, type Refusal } from "../../metadata/store/versions/imported.ts";
 import type { Placement } from "../../metadata/store/versions/placing.ts";
 import type { Uses } from "../services.ts";

@@ -23,7 +23,7 @@ import {
 } from "../../metadata/object-version.ts";
 import { type Known, NO_CHANGE } from "../../metadata/replication/replicator.ts";
 import { fencedOff } from "../../metadata/store/bucket-fence.ts";
-import { encodeDetails, encodeUnfinishedUpload } from "../../metadata/store/codec.ts";
+import { encodeDetails, encodeUnfinishedUpload } from "../../metadata/store/format/codec.ts";
 import { compareKeys, type UploadCursor } from "../../metadata/store/lists.ts";
 import { allUploads } from "../../metadata/store/steps.ts";
 import type { Expected } from "../conditional-writes.ts";

@@ -2,7 +2,7 @@ import { CaskError, ignoring } from "../../../core/errors.ts";
 import { ALL_PARTS, partsOf, uploadOf } from "../../metadata/internal-objects.ts";
 import type { ObjectDetails } from "../../metadata/object-version.ts";
 import type { Replicator } from "../../metadata/replication/replicator.ts";
-import { encodeDetails } from "../../metadata/store/codec.ts";
+import { encodeDetails } from "../../metadata/store/format/codec.ts";
 import type { MetadataStore } from "../../metadata/store/metadata-store.ts";
 
 /** Sorts before the numbers of parts. So lists of parts skip a claim, but it ends with them. `IS_CLAIM` matches it. */

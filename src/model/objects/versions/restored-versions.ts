@@ -4,10 +4,10 @@ import { CaskError } from "../../../core/errors.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import type { ObjectVersion } from "../../metadata/object-version.ts";
 import type { Known } from "../../metadata/replication/replicator.ts";
-import { decodePublication, encodeOrder } from "../../metadata/store/codec.ts";
 import { PROPOSAL_ID } from "../../metadata/store/decisions.ts";
+import { decodePublication, encodeOrder } from "../../metadata/store/format/codec.ts";
+import type { NewVersion } from "../../metadata/store/format/stored-row.ts";
 import { stemOf } from "../../metadata/store/order.ts";
-import type { NewVersion } from "../../metadata/store/stored-row.ts";
 import type { Placement } from "../../metadata/store/versions/placing.ts";
 import type { Uses } from "../services.ts";
 

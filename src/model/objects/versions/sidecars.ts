@@ -6,14 +6,14 @@ import { bytesOf, copiesOf } from "../../../dht/replica/opened.ts";
 import type { Buckets } from "../../buckets/buckets.ts";
 import { ALL_SIDECARS } from "../../metadata/internal-objects.ts";
 import { isDeleteMarker, type ObjectVersion, type Version } from "../../metadata/object-version.ts";
-import { decodeDetails } from "../../metadata/store/codec.ts";
+import { decodeDetails } from "../../metadata/store/format/codec.ts";
 import {
   encodeSidecar,
   type RecoveredRow,
   rowFromSidecar,
   sidecarRevisionOf,
-} from "../../metadata/store/recovery-codec.ts";
-import type { NewVersion } from "../../metadata/store/stored-row.ts";
+} from "../../metadata/store/format/recovery-codec.ts";
+import type { NewVersion } from "../../metadata/store/format/stored-row.ts";
 import type { NewObject } from "../new-object.ts";
 import type { ObjectContent } from "../object-content.ts";
 import type { Uses } from "../services.ts";

@@ -1,7 +1,7 @@
 import { realpath, stat, statfs } from "node:fs/promises";
 import path from "node:path";
 import { systemCode } from "../../../core/errors.ts";
-import { mountEntryOf } from "../../../core/mount-table.ts";
+import { mountEntryOf } from "../../../core/system/mount-table.ts";
 
 /** Where a folder is, or would be created. */
 export interface Mount {

@@ -14,8 +14,8 @@ import { IdleTimeout } from "../../../core/async/clock.ts";
 import { abortable, untilAny } from "../../../core/async/deadlines.ts";
 import { MIB } from "../../../core/limits.ts";
 import { memorySizes } from "../../../core/memory/budget.ts";
-import { programModule } from "../../../core/program-files.ts";
 import type { Random } from "../../../core/random.ts";
+import { programModule } from "../../../core/runtime/program-files.ts";
 import type { Services } from "../../../core/services.ts";
 import type { Runner } from "./scheduler.ts";
 

@@ -1,12 +1,12 @@
 import { healthSection } from "../../../../src/api/console/dashboard/health-section.ts";
 import { operations } from "../../../../src/api/console/dashboard/operations.ts";
 import { repairSection } from "../../../../src/api/console/dashboard/repair-section.ts";
+import { Traffic } from "../../../../src/api/serving/traffic.ts";
 import { clusterNotices } from "../../../../src/api/status/health/cluster-notices.ts";
 import { ownNotices } from "../../../../src/api/status/health/node-notices.ts";
 import { overviewOf, type ShownNode } from "../../../../src/api/status/snapshot.ts";
 import type { MemberStatus, Status } from "../../../../src/api/status/status.ts";
 import { statusOfAll } from "../../../../src/api/status/status-of-all.ts";
-import { Traffic } from "../../../../src/core/traffic.ts";
 import type { NodeHealth } from "../../../../src/dht/peer/overview-protocol.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { reportOf, surveyOf } from "../../../support/fakes/surveys.ts";

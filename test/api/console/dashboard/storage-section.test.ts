@@ -1,10 +1,10 @@
 import { healthSection } from "../../../../src/api/console/dashboard/health-section.ts";
 import { storageSection } from "../../../../src/api/console/dashboard/storage-section.ts";
 import type { Html } from "../../../../src/api/http/html.ts";
+import { Traffic } from "../../../../src/api/serving/traffic.ts";
 import { clusterNotices } from "../../../../src/api/status/health/cluster-notices.ts";
 import { type ShownNode, takeSnapshot } from "../../../../src/api/status/snapshot.ts";
 import { nameOf, type Status } from "../../../../src/api/status/status.ts";
-import { Traffic } from "../../../../src/core/traffic.ts";
 import { startNode } from "../../../../src/server/node/start-node.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { isPending, spyLog, stub } from "../../../support/fakes/stub.ts";

@@ -1,6 +1,6 @@
 import { ListFilter } from "../../../../src/api/access/list-filter.ts";
 import { momentsIn } from "../../../../src/api/console/objects/moments.ts";
-import { decodePublication } from "../../../../src/model/metadata/store/codec.ts";
+import { decodePublication } from "../../../../src/model/metadata/store/format/codec.ts";
 import { type StartedNode, startNode } from "../../../../src/server/node/start-node.ts";
 import { stub } from "../../../support/fakes/stub.ts";
 import { sendRaw, sendSigned } from "../../../support/s3/signed-request.ts";

@@ -2,7 +2,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { silentLogger } from "../../../../src/core/log.ts";
 import type { ChangesEnd, VersionRecord } from "../../../../src/dht/peer/replication-protocol.ts";
 import { MetadataAntiEntropy } from "../../../../src/model/metadata/replication/anti-entropy.ts";
-import { markerOf } from "../../../../src/model/metadata/store/codec.ts";
+import { markerOf } from "../../../../src/model/metadata/store/format/codec.ts";
 import { MetadataStore } from "../../../../src/model/metadata/store/metadata-store.ts";
 import { idAt } from "../../../../src/model/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";

@@ -1,4 +1,4 @@
-import { GONE } from "../../../../src/model/metadata/store/stored-row.ts";
+import { GONE } from "../../../../src/model/metadata/store/format/stored-row.ts";
 import { openTable } from "../../../../src/model/metadata/store/table.ts";
 
 /** Adds overwritten versions of three keys, so that batches end within a key. */

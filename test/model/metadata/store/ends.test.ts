@@ -1,4 +1,4 @@
-import type { NewVersion } from "../../../../src/model/metadata/store/stored-row.ts";
+import type { NewVersion } from "../../../../src/model/metadata/store/format/stored-row.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";
 import { amend, amended } from "../../../../src/model/metadata/store/versions/amendments.ts";
 import { WRITES } from "../../../../src/model/metadata/store/writes.ts";

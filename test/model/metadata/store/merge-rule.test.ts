@@ -1,8 +1,10 @@
 import type { VersionRecord } from "../../../../src/dht/peer/replication-protocol.ts";
-import { liveColumnsOf } from "../../../../src/model/metadata/store/codec.ts";
-import { publishedDetails, withAttributes, withEnding } from "../../../../src/model/metadata/store/details-updates.ts";
-import { mergeRows, type RowCopy, supersedes } from "../../../../src/model/metadata/store/merge-rule.ts";
-import { idAt } from "../../../../src/model/metadata/store/order.ts";
+import { liveColumnsOf } from "../../../../src/model/metadata/store/format/codec.ts";
+import {
+  publishedDetails,
+  withAttributes,
+  withEnding,
+} from "../../../../src/model/metadata/store/format/details-updates.ts";
 import {
   ABORTED,
   GONE,
@@ -11,7 +13,9 @@ import {
   NONCURRENT,
   OPEN,
   UNFINISHED,
-} from "../../../../src/model/metadata/store/stored-row.ts";
+} from "../../../../src/model/metadata/store/format/stored-row.ts";
+import { mergeRows, type RowCopy, supersedes } from "../../../../src/model/metadata/store/merge-rule.ts";
+import { idAt } from "../../../../src/model/metadata/store/order.ts";
 import { openTable } from "../../../../src/model/metadata/store/table.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 

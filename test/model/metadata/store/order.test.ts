@@ -1,6 +1,6 @@
-import { decodePublication } from "../../../../src/model/metadata/store/codec.ts";
+import { decodePublication } from "../../../../src/model/metadata/store/format/codec.ts";
+import type { StoredPublication } from "../../../../src/model/metadata/store/format/stored-row.ts";
 import { compareOrders, idAt, RANK } from "../../../../src/model/metadata/store/order.ts";
-import type { StoredPublication } from "../../../../src/model/metadata/store/stored-row.ts";
 import { openTable } from "../../../../src/model/metadata/store/table.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 

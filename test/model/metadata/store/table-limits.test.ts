@@ -1,7 +1,7 @@
 import { keyOfBytes } from "../../../../src/core/key.ts";
 import type { VersionRecord } from "../../../../src/dht/peer/replication-protocol.ts";
+import { type NewVersion, UNFINISHED } from "../../../../src/model/metadata/store/format/stored-row.ts";
 import { after } from "../../../../src/model/metadata/store/lists.ts";
-import { type NewVersion, UNFINISHED } from "../../../../src/model/metadata/store/stored-row.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";
 import { noneSpared } from "../../../support/fakes/unwired.ts";
 import { versionsIn } from "../../../support/metadata/listed-versions.ts";

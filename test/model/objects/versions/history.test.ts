@@ -2,7 +2,7 @@ import { DAY_MS } from "../../../../src/core/limits.ts";
 import type { LifecycleRule } from "../../../../src/model/buckets/lifecycle-rules.ts";
 import { Keyring } from "../../../../src/model/encryption/keyring.ts";
 import { type Version, versionIdOf } from "../../../../src/model/metadata/object-version.ts";
-import { storedFormOf } from "../../../../src/model/metadata/store/codec.ts";
+import { storedFormOf } from "../../../../src/model/metadata/store/format/codec.ts";
 import type { Listing } from "../../../../src/model/metadata/store/lists.ts";
 import { openTable } from "../../../../src/model/metadata/store/table.ts";
 import { History } from "../../../../src/model/objects/versions/history.ts";

@@ -1,4 +1,4 @@
-import type { Target } from "../../../../src/cli/backup/target.ts";
+import type { Target } from "../../../../src/cli/backup/targets/target.ts";
 import { onceFor, UnreliableTarget } from "../../backup/unreliable-target.ts";
 import type { Site } from "./site.ts";
 

@@ -10,7 +10,7 @@ export const BACKUP_MUTANTS = [
     name: "backup-prunes-changes",
     what: "pruning deletes the contents that only change files name",
     hunter: "backup",
-    edits: [{ file: "src/cli/backup/keep.ts", from: "[...changes.values()].flat()", to: "[]" }],
+    edits: [{ file: "src/cli/backup/pruning/keep.ts", from: "[...changes.values()].flat()", to: "[]" }],
   },
   {
     name: "backup-ignores-versioning",
@@ -55,7 +55,7 @@ export const BACKUP_MUTANTS = [
     name: "backup-prunes-blobs",
     what: "pruning deletes the contents that only blob lists name",
     hunter: "backup",
-    edits: [{ file: "src/cli/backup/keep.ts", from: "forEachOf(blobLists,", to: "forEachOf([]," }],
+    edits: [{ file: "src/cli/backup/pruning/keep.ts", from: "forEachOf(blobLists,", to: "forEachOf([]," }],
   },
   {
     name: "backup-ignores-journal-gap",
@@ -86,14 +86,14 @@ export const BACKUP_MUTANTS = [
     name: "backup-prunes-beside-round",
     what: "pruning deletes what a concurrent round needs",
     hunter: "backup",
-    edits: [{ file: "src/cli/backup/shared-target.ts", from: "if (this.reserved.has(key)) return;", to: "" }],
+    edits: [{ file: "src/cli/backup/targets/shared-target.ts", from: "if (this.reserved.has(key)) return;", to: "" }],
   },
   {
     name: "backup-prunes-unfinished",
     what: "pruning deletes what a failed round has sent",
     hunter: "backup",
     test: "test/cli/backup/continuous",
-    edits: [{ file: "src/cli/backup/keep.ts", from: "released && !released.has(key)", to: "false" }],
+    edits: [{ file: "src/cli/backup/pruning/keep.ts", from: "released && !released.has(key)", to: "false" }],
   },
   {
     name: "backup-resends-after-failure",
@@ -111,7 +111,7 @@ export const BACKUP_MUTANTS = [
     name: "backup-keeps-contents",
     what: "pruning frees no space",
     hunter: "backup",
-    edits: [{ file: "src/cli/backup/keep.ts", from: "key !== null && !referenced.has(key)", to: "false" }],
+    edits: [{ file: "src/cli/backup/pruning/keep.ts", from: "key !== null && !referenced.has(key)", to: "false" }],
   },
   {
     name: "backup-prunes-before-loss",
@@ -119,7 +119,7 @@ export const BACKUP_MUTANTS = [
     hunter: "backup",
     edits: [
       {
-        file: "src/cli/backup/retention.ts",
+        file: "src/cli/backup/pruning/retention.ts",
         from: "number <= loss.number",
         to: "[0, 1].includes(loss.number - number)",
       },
@@ -129,13 +129,13 @@ export const BACKUP_MUTANTS = [
     name: "backup-holds-after-loss",
     what: "nothing is pruned after a loss",
     hunter: "backup",
-    edits: [{ file: "src/cli/backup/retention.ts", from: "loss && number <= loss.number", to: "loss" }],
+    edits: [{ file: "src/cli/backup/pruning/retention.ts", from: "loss && number <= loss.number", to: "loss" }],
   },
   {
     name: "backup-prunes-lists-before-loss",
     what: "the blob lists from before a loss are pruned",
     hunter: "backup",
-    edits: [{ file: "src/cli/backup/retention.ts", from: "loss && isIncludedIn(loss, list)", to: "false" }],
+    edits: [{ file: "src/cli/backup/pruning/retention.ts", from: "loss && isIncludedIn(loss, list)", to: "false" }],
   },
   {
     name: "backup-misses-slow-loss",
@@ -202,18 +202,22 @@ export const BACKUP_MUTANTS = [
     hunter: "backup",
     edits: [
       {
-        file: "src/cli/backup/index-files.ts",
+        file: "src/cli/backup/pruning/index-files.ts",
         from: "after !== undefined && !paths.has(snapshotPath(after))",
         to: "false",
       },
-      { file: "src/cli/backup/retention.ts", from: "const last = catalog[at];", to: "const last = catalog.at(at);" },
+      {
+        file: "src/cli/backup/pruning/retention.ts",
+        from: "const last = catalog[at];",
+        to: "const last = catalog.at(at);",
+      },
     ],
   },
   {
     name: "backup-trusts-one-listing",
     what: "pruning takes one empty listing for an empty folder",
     hunter: "backup",
-    edits: [{ file: "src/cli/backup/index-files.ts", from: "LISTINGS_COUNT = 2", to: "LISTINGS_COUNT = 1" }],
+    edits: [{ file: "src/cli/backup/pruning/index-files.ts", from: "LISTINGS_COUNT = 2", to: "LISTINGS_COUNT = 1" }],
   },
   {
     name: "backup-trusts-404",

@@ -1,6 +1,6 @@
 import assert, { AssertionError } from "node:assert/strict";
-import { removeOld } from "../../../../src/cli/backup/keep.ts";
 import type { Saved } from "../../../../src/cli/backup/lines.ts";
+import { removeOld } from "../../../../src/cli/backup/pruning/keep.ts";
 import { parseKeep } from "../../../../src/config/backup-setting.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { EncryptedMemoryTarget } from "../../backup/encrypted-memory-target.ts";

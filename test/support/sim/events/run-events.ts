@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
 import { parseStamp } from "../../../../src/model/metadata/store/events/stamps.ts";
-import type { StoredDetails } from "../../../../src/model/metadata/store/stored-row.ts";
+import type { StoredDetails } from "../../../../src/model/metadata/store/format/stored-row.ts";
 import { textOfCursor } from "../../../../src/model/notifications/feed-cursor.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { IDLE } from "../../fakes/unwired.ts";

@@ -2,7 +2,7 @@ import { Readable } from "node:stream";
 import { savedVersionOf } from "../../../../src/cli/backup/restoring/listed-objects.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf, isDeleteMarker } from "../../../../src/model/metadata/object-version.ts";
-import { storedFormOf } from "../../../../src/model/metadata/store/codec.ts";
+import { storedFormOf } from "../../../../src/model/metadata/store/format/codec.ts";
 import type { SavedVersion } from "../../../../src/model/metadata/store/lists.ts";
 import { stemOf } from "../../../../src/model/metadata/store/order.ts";
 import {

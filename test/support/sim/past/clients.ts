@@ -5,7 +5,7 @@ import {
   isDeleteMarker,
   type ObjectVersion,
 } from "../../../../src/model/metadata/object-version.ts";
-import { storedFormOf } from "../../../../src/model/metadata/store/codec.ts";
+import { storedFormOf } from "../../../../src/model/metadata/store/format/codec.ts";
 import type { NewObject } from "../../../../src/model/objects/new-object.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";

@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
 import { etagOf } from "../../../../src/model/metadata/object-version.ts";
-import { blobsOf, storedFormOf } from "../../../../src/model/metadata/store/codec.ts";
+import { blobsOf, storedFormOf } from "../../../../src/model/metadata/store/format/codec.ts";
 import type { NamesNode } from "../protocol/names-node.ts";
 import type { Host } from "../protocol/world.ts";
 import { type Machines, timeOf } from "./machines.ts";

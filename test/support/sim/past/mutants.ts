@@ -33,7 +33,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "time-apart-from-order",
     "the order of a row counts as its time",
-    ["model/metadata/store/codec.ts", "stored.timesMs ?? [atMs]", "[atMs]"],
+    ["model/metadata/store/format/codec.ts", "stored.timesMs ?? [atMs]", "[atMs]"],
   ],
   [
     "clocks-agree",

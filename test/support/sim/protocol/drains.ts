@@ -23,7 +23,7 @@ class DrainSchedule extends Schedule {
     const { world } = this;
     if (!world.hosts.includes(host)) return;
     host.draining.add(host.uuid);
-    void host.node?.replicator.pendingHandover().then((pending) => {
+    void host.node?.replicator.pendingResignation().then((pending) => {
       if (pending !== null || !world.hosts.includes(host)) return;
       world.say(`node ${host.uuid} is drained`);
       world.stop(host);

@@ -114,7 +114,7 @@ export const RACE_MUTANTS = [
       ...["--pair", "PutObjectAcl:private+PutObject", "--state", "versioned/public/plain"],
       ...["--follow-ups", "PutObjectAcl:version-public-read", "--crashes", "no"],
     ],
-    edits: [{ file: "src/model/metadata/store/details-updates.ts", from: "isHidden && ", to: "false && " }],
+    edits: [{ file: "src/model/metadata/store/format/details-updates.ts", from: "isHidden && ", to: "false && " }],
   },
   {
     name: "setting-outlives-deletion",

@@ -16,13 +16,13 @@ import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { adoptVectors, mergeAll } from "../apply-answer.ts";
 import { keepLatest, markIfOutlived } from "../changes.ts";
 import { mergePurgedEvents } from "../events/purged-events.ts";
+import { FORMAT, HALF_APPLIED_FORMAT } from "../format/schema.ts";
+import { GONE, type NumberedRow, OPEN } from "../format/stored-row.ts";
 import { DELETED_BLOBS, noteDeletedBlobs } from "../gc.ts";
 import { countObjects } from "../lists.ts";
 import { FEW_ROWS_BYTES, WITH_LOG_FACTOR } from "../row-space.ts";
 import { rowOf } from "../rows.ts";
-import { FORMAT, HALF_APPLIED_FORMAT } from "../schema.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE, type NumberedRow, OPEN } from "../stored-row.ts";
 import { isOfHistory } from "../versions/current-version.ts";
 import { addTo, isEmpty, removeFrom, takeFrom } from "./scratch.ts";
 import {

@@ -1,13 +1,13 @@
 /** Reads the events of a bucket between two version vectors. The first one is the reader's *cursor*. */
 import { below, covers, joinVectors, type Vector } from "../../../../dht/peer/replication-protocol.ts";
 import type { Version } from "../../object-version.ts";
-import { decodeVersion, withoutParts } from "../codec.ts";
+import { decodeVersion, withoutParts } from "../format/codec.ts";
+import { hasEvent, STAMPS, type StampName, stampIn } from "../format/predicates.ts";
+import { OPEN } from "../format/stored-row.ts";
 import { recall } from "../local-state.ts";
 import { compareOrders } from "../order.ts";
-import { hasEvent, STAMPS, type StampName, stampIn } from "../predicates.ts";
 import { rowOf } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { OPEN } from "../stored-row.ts";
 import { expanded, marksIn, versionVector } from "../version-vectors.ts";
 import { latestVersionOf } from "../versions/current-version.ts";
 import { eventOf, type ObjectEvent } from "./event.ts";

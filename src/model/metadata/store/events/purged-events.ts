@@ -5,9 +5,9 @@ import {
   type PurgedEvents,
   type Vector,
 } from "../../../../dht/peer/replication-protocol.ts";
-import { STAMPS, type StampName } from "../predicates.ts";
+import { STAMPS, type StampName } from "../format/predicates.ts";
+import { GONE } from "../format/stored-row.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE } from "../stored-row.ts";
 import { expanded, seenOf } from "../version-vectors.ts";
 import { knownSinceMs } from "../versions/horizons.ts";
 import { NUMBER_CHARS, parseStamp, stampAt } from "./stamps.ts";

@@ -1,8 +1,8 @@
 /** Keeps rows with undelivered events from being purged. Their data is garbage-collected as usual. */
 import type { Vector } from "../../../../dht/peer/replication-protocol.ts";
-import { stampIn } from "../predicates.ts";
+import { stampIn } from "../format/predicates.ts";
+import { GONE, type NumberedRow } from "../format/stored-row.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE, type NumberedRow } from "../stored-row.ts";
 import { expanded, versionVector } from "../version-vectors.ts";
 import { eventSourcesOf, isFinished, queuesOf } from "./queues.ts";
 import { hasStamp } from "./stamps.ts";

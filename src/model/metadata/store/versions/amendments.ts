@@ -2,14 +2,14 @@
 
 import type { VersionChange } from "../../../../dht/peer/replication-protocol.ts";
 import { isStray } from "../bucket-deletions.ts";
-import { isIntact } from "../checksum.ts";
-import { decodeDetails, decodeHistory, newVersionOf } from "../codec.ts";
-import { withAttributes, withEnding } from "../details-updates.ts";
+import { isIntact } from "../format/checksum.ts";
+import { decodeDetails, decodeHistory, newVersionOf } from "../format/codec.ts";
+import { withAttributes, withEnding } from "../format/details-updates.ts";
+import { LIVE_OF_KEY } from "../format/predicates.ts";
+import { LIVE, type NewVersion, NONCURRENT, type VersionRow } from "../format/stored-row.ts";
 import { mergedDetails } from "../merge-rule.ts";
-import { LIVE_OF_KEY } from "../predicates.ts";
 import { end, endingNow, liveRowOf, update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { LIVE, type NewVersion, NONCURRENT, type VersionRow } from "../stored-row.ts";
 import { arrange, latestNoncurrent } from "./current-version.ts";
 import { refusalByLock } from "./locks.ts";
 

@@ -1,14 +1,14 @@
 /** Computes the current version of an object in a versioned bucket. */
 
 import { isProtected, type Version } from "../../object-version.ts";
-import { isIntact } from "../checksum.ts";
-import { decodeVersion, detailsOf, isMarkerRow, isObjectSize } from "../codec.ts";
+import { isIntact } from "../format/checksum.ts";
+import { decodeVersion, detailsOf, isMarkerRow, isObjectSize } from "../format/codec.ts";
+import { IS_NULL_VERSION, LIVE_OF_KEY } from "../format/predicates.ts";
+import { LIVE, NONCURRENT, type RankedRow } from "../format/stored-row.ts";
 import { top } from "../lists.ts";
 import { RANK } from "../order.ts";
-import { IS_NULL_VERSION, LIVE_OF_KEY } from "../predicates.ts";
 import { end } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { LIVE, NONCURRENT, type RankedRow } from "../stored-row.ts";
 
 const RANKED = `SELECT *, ${RANK} AS rank FROM versions`;
 const NONCURRENT_OF_KEY = `state = ${NONCURRENT} AND bucket = ? AND name = ?`;

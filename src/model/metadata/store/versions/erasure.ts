@@ -3,12 +3,12 @@
 import { MIB } from "../../../../core/limits.ts";
 import { memorySizes } from "../../../../core/memory/budget.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
+import { IS_NOT_MARKER, PARTS } from "../format/predicates.ts";
+import { GONE } from "../format/stored-row.ts";
 import { recall, remember } from "../local-state.ts";
 import { indexOr } from "../optional-indexes.ts";
-import { IS_NOT_MARKER, PARTS } from "../predicates.ts";
 import { reset, valueIn } from "../registers.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE } from "../stored-row.ts";
 import { lastPurgeMs, purgeMark } from "./horizons.ts";
 import { type EndedEntry, hasPurgedPlaces, isPurgedWithPlace } from "./purged-places.ts";
 import { NEEDS_VACUUM } from "./rewrites.ts";

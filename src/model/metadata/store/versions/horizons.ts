@@ -4,15 +4,15 @@ import { collection } from "../../collection.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
 import { remove } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
+import { LAST_USE, PARTS, PUBLISHED_MS } from "../format/predicates.ts";
+import { GONE, LIVE, OPEN } from "../format/stored-row.ts";
 import { after } from "../lists.ts";
 import { recall } from "../local-state.ts";
 import { idAt } from "../order.ts";
-import { LAST_USE, PARTS, PUBLISHED_MS } from "../predicates.ts";
 import { readRecord } from "../record-rows.ts";
 import { REGISTERS, raise, reset, valueIn } from "../registers.ts";
 import { update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE, LIVE, OPEN } from "../stored-row.ts";
 
 /** Written when an operator purges the deleted objects. */
 export const LAST_PURGE = collection("purged-files", {});

@@ -25,13 +25,13 @@
  */
 
 import { attributeSinceMs, madePrivateMs, type ObjectAttributes } from "../../object-version.ts";
-import { isIntact } from "../checksum.ts";
-import { decodeHistory, isObjectSize, type RowHistory } from "../codec.ts";
-import { updatedDetails } from "../details-updates.ts";
+import { isIntact } from "../format/checksum.ts";
+import { decodeHistory, isObjectSize, type RowHistory } from "../format/codec.ts";
+import { updatedDetails } from "../format/details-updates.ts";
+import type { NewVersion, RankedRow, StoredDetails } from "../format/stored-row.ts";
 import { lastRows } from "../lists.ts";
 import { update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import type { NewVersion, RankedRow, StoredDetails } from "../stored-row.ts";
 import { CURRENT, ENDED, neighborsOf, OLD, PAST_RANK } from "./key-rows.ts";
 
 type Attribute = keyof ObjectAttributes;

@@ -1,12 +1,12 @@
 /** Reads the history of one object key, which may have millions of rows. */
 
 import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
+import { COUNTED, HAS_ENDED } from "../format/predicates.ts";
+import { GONE, LIVE, NONCURRENT, type RankedRow } from "../format/stored-row.ts";
 import { STEP_CHARS } from "../lists.ts";
 import { indexOr } from "../optional-indexes.ts";
 import { ENDED_RANK, RANK } from "../order.ts";
-import { COUNTED, HAS_ENDED } from "../predicates.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE, LIVE, NONCURRENT, type RankedRow } from "../stored-row.ts";
 
 /** Sorts after every rank. */
 export const TOP = "~";

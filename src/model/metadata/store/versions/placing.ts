@@ -2,15 +2,15 @@
 
 import type { ObjectPart } from "../../object-version.ts";
 import { publishOrdered } from "../changes.ts";
-import { isIntact } from "../checksum.ts";
-import { decodeObject, decodePublication, detailsOf } from "../codec.ts";
-import { publishedDetails, republishedDetails } from "../details-updates.ts";
 import { newStamp } from "../events/stamps.ts";
+import { isIntact } from "../format/checksum.ts";
+import { decodeObject, decodePublication, detailsOf } from "../format/codec.ts";
+import { publishedDetails, republishedDetails } from "../format/details-updates.ts";
+import { IS_NULL_VERSION } from "../format/predicates.ts";
+import { LIVE, type NewVersion, NONCURRENT, OPEN, type StoredDetails } from "../format/stored-row.ts";
 import { compareOrders, idAt, LOWEST_ORDER } from "../order.ts";
-import { IS_NULL_VERSION } from "../predicates.ts";
 import { liveRowOf, rowOf, update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { LIVE, type NewVersion, NONCURRENT, OPEN, type StoredDetails } from "../stored-row.ts";
 import { latestVersionOf } from "./current-version.ts";
 
 /** A version's position among those of its object. Snapshots and restore requests carry it in the stored spelling. */

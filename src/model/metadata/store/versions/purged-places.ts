@@ -6,11 +6,11 @@ import { collection } from "../../collection.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS, uploadOf } from "../../internal-objects.ts";
 import { isInternal, SYSTEM_BUCKET } from "../../object-version.ts";
 import { remove } from "../changes.ts";
+import { IS_NOT_MARKER, IS_OBJECT } from "../format/predicates.ts";
+import { GONE, LIVE, NONCURRENT, OPEN, type VersionRow } from "../format/stored-row.ts";
 import { after } from "../lists.ts";
-import { IS_NOT_MARKER, IS_OBJECT } from "../predicates.ts";
 import { readRecord } from "../record-rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE, LIVE, NONCURRENT, OPEN, type VersionRow } from "../stored-row.ts";
 import { raiseKnownSince, unlessFuture } from "./horizons.ts";
 
 /** The key is `formatPlace` of a key or a prefix. What had ended there when the record was written is purged. */

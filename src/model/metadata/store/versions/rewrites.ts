@@ -8,15 +8,15 @@ import { isRewritten } from "../../../../dht/peer/encryption-protocol.ts";
 import type { VersionRecord } from "../../../../dht/peer/replication-protocol.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../../internal-objects.ts";
 import type { ObjectPart } from "../../object-version.ts";
-import { columnsOf, isIntact } from "../checksum.ts";
-import { decodeDetails, decodeHistory, detailsOf } from "../codec.ts";
-import { type Content, publishedDetails, withContent } from "../details-updates.ts";
+import { columnsOf, isIntact } from "../format/checksum.ts";
+import { decodeDetails, decodeHistory, detailsOf } from "../format/codec.ts";
+import { type Content, publishedDetails, withContent } from "../format/details-updates.ts";
+import { GONE, type NewVersion, OPEN, STATES, type VersionRow } from "../format/stored-row.ts";
 import { remember } from "../local-state.ts";
 import { mergedTimeOf } from "../merge-rule.ts";
 import { idAt, timeOfId } from "../order.ts";
 import { liveRowOf, put, rowOf, update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE, type NewVersion, OPEN, STATES, type VersionRow } from "../stored-row.ts";
 import { changeOf, nextChange } from "../version-vectors.ts";
 
 /** Local state: unused space in the database file may hold the hashes of former contents. */

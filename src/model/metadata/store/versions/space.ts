@@ -1,7 +1,7 @@
 import { SYSTEM_BUCKET } from "../../object-version.ts";
-import { IS_ABORTED, IS_OBJECT } from "../predicates.ts";
+import { IS_ABORTED, IS_OBJECT } from "../format/predicates.ts";
+import { GONE } from "../format/stored-row.ts";
 import type { LogSize, SqliteFile } from "../sqlite-file.ts";
-import { GONE } from "../stored-row.ts";
 
 /** The sample size for all buckets together, and the minimum per bucket. */
 const SAMPLE_COUNT = 5_000;

@@ -5,10 +5,10 @@ import { DAY_MS } from "../../../../core/limits.ts";
 import { collection, json } from "../../collection.ts";
 import { type ObjectDetails, type Retention, SYSTEM_BUCKET } from "../../object-version.ts";
 import { outlivedProtections } from "../bucket-deletions.ts";
-import { detailsOf, isObjectSize } from "../codec.ts";
+import { detailsOf, isObjectSize } from "../format/codec.ts";
+import type { NewVersion } from "../format/stored-row.ts";
 import { readRecord } from "../record-rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import type { NewVersion } from "../stored-row.ts";
 
 export const VERSIONING_ROW = "bucket-versioning/";
 export const LOCK_ROW = "bucket-lock/";

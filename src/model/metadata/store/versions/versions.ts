@@ -3,13 +3,13 @@
 import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
 import { rowIdOf } from "../../foreign-ids.ts";
 import { isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
-import { decodeVersion, isMarkerRow } from "../codec.ts";
+import { decodeVersion, isMarkerRow } from "../format/codec.ts";
+import { IS_MARKER, IS_NULL_VERSION, IS_OBJECT } from "../format/predicates.ts";
+import { GONE, LIVE, NONCURRENT, type VersionRow } from "../format/stored-row.ts";
 import { after, find, type ListOptions, type ListStep } from "../lists.ts";
 import { RANK } from "../order.ts";
-import { IS_MARKER, IS_NULL_VERSION, IS_OBJECT } from "../predicates.ts";
 import { rowOf } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import { GONE, LIVE, NONCURRENT, type VersionRow } from "../stored-row.ts";
 import {
   CURRENT,
   CURRENT_OBJECTS,

@@ -12,10 +12,10 @@
 
 import { isBelow } from "../../../../core/grants.ts";
 import type { Version } from "../../object-version.ts";
-import { decodeVersion, withoutParts } from "../codec.ts";
+import { decodeVersion, withoutParts } from "../format/codec.ts";
+import type { VersionRow } from "../format/stored-row.ts";
 import { after, compareKeys, type Listing, type ListOptions, type ListStep, ROW_CHARS, STEP_CHARS } from "../lists.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
-import type { VersionRow } from "../stored-row.ts";
 import { latestRow, MAY_PAUSE, type MayPause, type RowCondition, type RowSet, SKIP_COUNT } from "./key-rows.ts";
 
 /** The most keys that one listing step examines. Other requests run between steps. */

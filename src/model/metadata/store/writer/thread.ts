@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { asCaskError, CaskError, messageOf } from "../../../../core/errors.ts";
 import { memorySizes } from "../../../../core/memory/budget.ts";
-import { programModule } from "../../../../core/program-files.ts";
+import { programModule } from "../../../../core/runtime/program-files.ts";
 import { Thread } from "../../../../core/threads/thread.ts";
 import type { MetadataTable } from "../table.ts";
 import { isMaintenance, WRITES, type WriteName } from "../writes.ts";

@@ -6,7 +6,7 @@ import type { Clock } from "../../../../core/async/clock.ts";
 import { CaskError, fieldsOf, hasCode, messageOf } from "../../../../core/errors.ts";
 import { KIB, MIB } from "../../../../core/limits.ts";
 import type { Logger } from "../../../../core/log.ts";
-import { isBtrfs, mayHaveBtrfsQuotas } from "../../../../core/statfs.ts";
+import { isBtrfs, mayHaveBtrfsQuotas } from "../../../../core/system/statfs.ts";
 import { lacksRoomBeside } from "../../../../dht/storage/fs/test-write.ts";
 import { type IdleWriter, WriterThread } from "./thread.ts";
 
