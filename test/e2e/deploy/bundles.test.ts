@@ -67,7 +67,7 @@ describe("the buffer checks of a real process", () => {
 });
 
 describe("the compile cache", () => {
-  const BUNDLE = "bundles/cli-run.cjs";
+  const BUNDLE = "bundles/cli-commands-run.cjs";
   const CACHE = `${BUNDLE}.cache`;
   const REPORT_USE = `const { Script } = process.getBuiltinModule("node:vm");
     const { runInThisContext } = Script.prototype;

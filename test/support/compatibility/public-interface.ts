@@ -87,7 +87,7 @@ async function* otherS3Routes(checkout: Checkout): AsyncIterable<string> {
 
 /** Reads the source, because a node omits the metrics of features that it does not use. */
 function metrics(checkout: Checkout): string[] {
-  const sources = checkout.readAll("src", /^(core|node|launch)\b.*\.ts$/);
+  const sources = checkout.readAll("src", /^(api\/serving|server\/(node|launch))\b.*\.ts$/);
   return sources.flatMap((source) => captures(source, /["`](cask_\w+)["`{ ]/g));
 }
 

@@ -21,7 +21,7 @@ test("reads a time without a zone as UTC, whatever the zone of the node is", () 
     "Thursday, 31-Jan-30 12:00:00 GMT",
     "Thu Jan 31 12:00:00 2030",
   ];
-  const script = `import("./src/http/transfer/dates.ts").then(({ parseDate }) =>
+  const script = `import("./src/api/http/transfer/dates.ts").then(({ parseDate }) =>
     console.log(${JSON.stringify(texts)}.map(parseDate).join()))`;
   const flags = ["--experimental-strip-types", "--no-warnings", "-e", script];
   const printed = execFileSync(process.execPath, flags, { env: { TZ: "Asia/Tokyo" }, encoding: "utf8" });
