@@ -48,10 +48,14 @@ const ROWS: Readonly<Record<string, Setting>> = SETTINGS;
 /** Each sync occupies a thread, so libuv's four are too few for concurrent uploads. Sixteen slow downloads down. */
 export const DISK_THREADS_COUNT = 8;
 
-/** Must be called before the first asynchronous file access, when libuv reads the variable. */
-export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_MAX_PROCS">): void {
+/**
+ * Must be called before the first asynchronous file access, when libuv reads the variable. Each other drive whose files
+ * the node reads gets one more thread, which it keeps if it hangs.
+ */
+export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_MAX_PROCS">, siblingCount = 0): void {
   const variables = processVariables();
-  variables["UV_THREADPOOL_SIZE"] = String(threads || variables["UV_THREADPOOL_SIZE"] || DISK_THREADS_COUNT);
+  const ownCount = threads || Number(variables["UV_THREADPOOL_SIZE"]) || DISK_THREADS_COUNT;
+  variables["UV_THREADPOOL_SIZE"] = String(ownCount + siblingCount);
 }
 
 /** Throws BAD_CONFIG if a file of `node --env-file` has ambiguous lines. */

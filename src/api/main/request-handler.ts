@@ -31,7 +31,7 @@ import { canonicalizeBlobPath } from "./blobs/go-paths.ts";
 import { admitByLink } from "./blobs/share.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal } from "./nodes/get-replica.ts";
-import { deleteLocal, guard, putLocal } from "./nodes/routes.ts";
+import { answerAnnouncement, deleteLocal, guard, putLocal } from "./nodes/routes.ts";
 import { answerCache, cacheError } from "./objects/cache.ts";
 import { answerObjects, answerPublic } from "./objects/objects.ts";
 
@@ -58,11 +58,15 @@ const BLOBS: Readonly<Record<string, Answer | undefined>> = {
   "DELETE local": guarded(deleteLocal),
 };
 
-/** Requests with a blob, or several, in the body. */
+/** Requests with blobs in the body, and the announcement that follows each upload of an object. */
 const POSTS: Readonly<Record<string, Answer | undefined>> = {
   "/": ({ blobs }, req, res) => putBlob(blobs, req, res),
   [PATH.batch]: guarded(putBatch),
   [PATH.fetch]: guarded(fetchBatch),
+  [PATH.announce]: async ({ peers }, req, res) => {
+    guard(peers, req, res);
+    return answerAnnouncement(peers, req, res);
+  },
 };
 
 function guarded(answer: Answer<PeerContext>): Answer {

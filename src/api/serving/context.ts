@@ -28,6 +28,7 @@ import type { VouchServer } from "../../dht/replica/vouch-server.ts";
 import type { WriteState } from "../../dht/replica/write-state.ts";
 import type { Backend } from "../../dht/storage/backend.ts";
 import type { BlobCache } from "../../dht/storage/blob-cache.ts";
+import type { SiblingDrives } from "../../dht/storage/disk/sibling-drive.ts";
 import type { S3Figures } from "../../dht/storage/s3/usage.ts";
 import type { StoredKeys } from "../../model/iam/stored-keys.ts";
 import type { StoredPolicies } from "../../model/iam/stored-policies.ts";
@@ -199,6 +200,7 @@ export interface PeerContext extends BaseContext {
   readonly backend: Pick<Backend, "stage" | "store">;
   readonly writes: WriteState;
   readonly localPeer: LocalPeer;
+  readonly siblingDrives: SiblingDrives;
   readonly removeReplica: (key: Key) => Promise<void>;
   readonly journal: UploadJournal;
   readonly vouchServer: VouchServer;

@@ -7,13 +7,18 @@ export type OpenRest = (from: number, error: unknown) => Promise<Sender>;
 
 /**
  * If the node that sends a large replica fails, another one sends the rest. `start`: the position of the first byte.
+ * Before that byte, the caller tries the other nodes itself, unless it sets `hasProgressed`.
  */
-export function continuedBody(body: BlobBody, start: number, openRest: OpenRest): BlobBody {
+export function continuedBody(
+  body: BlobBody,
+  start: number,
+  openRest: OpenRest,
+  { hasProgressed = false } = {},
+): BlobBody {
   const failover = new Failover(body, openRest);
   return {
     ...body,
-    // Before the first byte, the caller tries the other nodes itself.
-    chunks: failover.chunks(start, { hasProgressed: false }),
+    chunks: failover.chunks(start, { hasProgressed }),
     close: () => failover.close(),
     // If several nodes have sent it, the hash does not show whose replica is corrupt.
     hashed: async (result) => (failover.sender === body ? body.hashed(result) : undefined),

@@ -6,7 +6,7 @@ import { type Key, keyOfBytes } from "../../core/key.ts";
 import { GET_HEDGE_MS, KIB } from "../../core/limits.ts";
 import type { Services } from "../../core/services.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
-import type { BlobBody, ByteRange } from "../peer/peer.ts";
+import type { BlobBody, ByteRange, Peer } from "../peer/peer.ts";
 import { FileChunks } from "../replica/file-chunks.ts";
 import {
   closeOpened,
@@ -20,6 +20,7 @@ import { isSmall, readVerified } from "../replica/verify.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import { continuedBody, continuedRead, type OpenRest } from "./continued-body.ts";
 import { askEverybody, judge, type LookupAnswer, type SearchResult } from "./search.ts";
+import type { SiblingReplicas } from "./sibling-replicas.ts";
 import type { UnknownMembers } from "./unknown-members.ts";
 import { getVerifiedRange } from "./verified-range.ts";
 
@@ -36,6 +37,8 @@ export interface GetOptions extends Services {
   readonly readOwn: (key: Key, ms: number, fingerprint?: string) => Promise<Buffer | null>;
   /** Whether this node probably has a replica. If not, the disk is checked later. */
   readonly mayBeHere: (key: Key) => boolean;
+  /** Only saves time. */
+  readonly siblings?: Pick<SiblingReplicas, "sourceOf"> | undefined;
   readonly unknownMembers: Pick<UnknownMembers, "learn">;
   /** `isMissing`: another node had to send the blob, although this one should have a replica. */
   readonly onFetched: (key: Key, isMissing?: boolean) => void;
@@ -123,7 +126,7 @@ export class Get {
       return { kind: "whole", sizeBytes, bytes: opened.bytes.subarray(range.start, range.end + 1) };
     }
     const attempt: Attempt = async (node, attemptSignal) => {
-      const body = await getVerifiedRange(node.peer, key, range, attemptSignal);
+      const body = await getVerifiedRange(this.sourceOf(node), key, range, attemptSignal);
       return body && this.streamOf(node, body, key, range);
     };
     const opened = await this.fromAny(key, attempt, signal);
@@ -150,7 +153,7 @@ export class Get {
     return async (from, error) => {
       if (hasCode(error, "CORRUPT")) this.options.log.warn({ key, err: error }, "could not read the rest of a replica");
       const attempt: Attempt<Rest> = async (node, signal) => {
-        const rest = await getVerifiedRange(node.peer, key, { start: from, end }, signal);
+        const rest = await getVerifiedRange(this.sourceOf(node), key, { start: from, end }, signal);
         return rest && { ...(await openStream(rest, key)), sender: node.uuid };
       };
       const opened = await this.fromAny(key, attempt, undefined, [...senders]);
@@ -306,8 +309,12 @@ export class Get {
     return judge(await askEverybody(key, learned, clock, signal), learned, unmet);
   }
 
+  private sourceOf(node: ViewNode): Pick<Peer, "get"> {
+    return this.options.siblings?.sourceOf(node) ?? node.peer;
+  }
+
   private async openAt(node: ViewNode, key: Key, signal: AbortSignal, onProgress: () => void): Promise<Opened | null> {
-    const body = await node.peer.get(key, undefined, signal);
+    const body = await this.sourceOf(node).get(key, undefined, signal);
     if (!body) return null;
     onProgress();
     const view = this.options.view();

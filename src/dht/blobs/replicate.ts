@@ -10,6 +10,7 @@ import { meetsQuorum, spansEnoughZones, type WriteQuorum, writeQuorumOf } from "
 import type { InTransit } from "../replica/in-transit.ts";
 import type { StagedUpload } from "../replica/staged-upload.ts";
 import { isSmall } from "../replica/verify.ts";
+import type { SiblingDrives } from "../storage/disk/sibling-drive.ts";
 import { HashCheck } from "./hash-check.ts";
 import type { LateUploads } from "./late-uploads.ts";
 import type { FailedUpload } from "./twins.ts";
@@ -61,6 +62,7 @@ const REFUSALS: readonly ErrorCode[] = ["KEY_COLLISION", "KEY_MISMATCH", "DELETE
 export interface ReplicationServices {
   readonly slowPeers?: SlowPeers | undefined;
   readonly lateUploads?: LateUploads | undefined;
+  readonly siblingDrives?: Pick<SiblingDrives, "has"> | undefined;
   readonly inTransit?: InTransit | undefined;
   /** Called if an upload has succeeded, and its last transfer ends with fewer replicas than wanted. */
   readonly onUnderReplicated: (key: Key, replicas: number) => void;
@@ -123,7 +125,7 @@ class Copying {
   private readonly failures: Array<{ node: ViewNode; error: unknown }> = [];
   private readonly controller = new AbortController();
   private readonly running = new Map<Promise<Timing>, ViewNode>();
-  /** When each node last took a chunk of the upload. */
+  /** When each node last took a chunk of the upload, or reported that it is copying its file. */
   private readonly progressMs = new Map<ViewNode, number>();
   private readonly hashCheck: HashCheck;
   private refusal: CaskError | undefined;
@@ -357,16 +359,18 @@ class Copying {
   /** Records the progress of a transfer. This node's own peer commits the stage itself. */
   private sourceFor(node: ViewNode): BlobSource {
     const { upload, view, clock } = this.options;
-    const { progressMs } = this;
     if (node.uuid === view.self || isSmall(upload.stage.sizeBytes)) return upload.stage;
     const expected = [...this.holders, ...[...this.running.values()].filter((other) => !this.isSlow(other))];
+    const onProgress = () => void this.progressMs.set(node, clock.nowMs());
+    const name = this.services.siblingDrives?.has(node.baseUrl) ? upload.stage.fileName : undefined;
     return {
       sizeBytes: upload.stage.sizeBytes,
+      sharedFile: name === undefined ? undefined : { stagedBy: view.ownNode.baseUrl, name, onProgress },
       fingerprintsDigest: this.hashCheck.digestFor(node, expected),
       async *read() {
         for await (const chunk of upload.stage.read()) {
           yield chunk;
-          progressMs.set(node, clock.nowMs());
+          onProgress();
         }
       },
     };

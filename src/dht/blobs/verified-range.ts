@@ -7,7 +7,7 @@ export async function getVerifiedRange(
   peer: Pick<Peer, "get">,
   key: Key,
   range: ByteRange,
-  signal: AbortSignal,
+  signal: AbortSignal | undefined,
 ): Promise<BlobBody | null> {
   const body = await peer.get(key, range, signal);
   if (!body || body.isVerified) return body;

@@ -5,6 +5,7 @@ import type { Key } from "../../core/key.ts";
 import type { KeyDigest, KeyRange } from "../../core/key-range.ts";
 import {
   BATCHED_BLOB_MAX_BYTES,
+  MIB,
   PEER_ASK_TIMEOUT_MS,
   PEER_STALL_TIMEOUT_MS,
   PEER_SYNC_MIN_BYTES_PER_MS,
@@ -38,21 +39,20 @@ import {
   parseMetadataAnswer,
 } from "./metadata-protocol.ts";
 import { type NodeOverview, type OverviewRequest, parseOverview } from "./overview-protocol.ts";
-import type { ActionState } from "./peer.ts";
-import {
-  type BlobBody,
-  type BlobSource,
-  type ByteRange,
-  type HasOptions,
-  type KeysPage,
-  type MemberRequests,
-  type PutReceipt,
-  type RemotePeer,
-  type ReplicaDescription,
-  type ReplicaStatus,
-  sourceOfBytes,
-  type Vouch,
-  type VouchRequest,
+import type {
+  ActionState,
+  BlobBody,
+  BlobSource,
+  ByteRange,
+  HasOptions,
+  KeysPage,
+  MemberRequests,
+  PutReceipt,
+  RemotePeer,
+  ReplicaDescription,
+  ReplicaStatus,
+  Vouch,
+  VouchRequest,
 } from "./peer.ts";
 import {
   type Answer,
@@ -60,6 +60,7 @@ import {
   header,
   PeerConnection,
   type PeerConnectionOptions,
+  type PeerRequest,
   progressing,
   type RequestSlot,
   type RunOptions,
@@ -103,8 +104,13 @@ export const GETS_WAITING_MAX_COUNT = 1_024;
  */
 export const PUTS_ALONE_COUNT = 4;
 
+/**
+ * Larger uploads are sent, even to a node that could read their file. While it copies, only its interim responses show
+ * progress, and they end after 15 minutes.
+ */
+const SHARED_FILE_MAX_BYTES = 8_192 * MIB;
+
 export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers" | "trust">, PeerTrust {
-  /** Sent with each request. Derived from the cluster secret, which may change. */
   /** With false, each blob has a request of its own. */
   readonly batches?: boolean;
 }
@@ -165,16 +171,12 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     const { sizeBytes } = source;
     return this.run(`PUT ${key}`, { stallMs: PEER_STALL_TIMEOUT_MS, signal, sizeBytes }, async (stall) => {
       const headers = {
-        "content-length": String(sizeBytes),
         "content-type": "application/octet",
         [HEADER.purpose]: purpose,
         ...(source.fingerprintsDigest && { [HEADER.fingerprints]: source.fingerprintsDigest }),
       };
-      const bytes = source.inMemory?.();
-      const { onHeaders, counting, end } = await this.wire.takeTurn(sizeBytes, stall);
-      const body = bytes ?? progressing(counting(releasedWhenSent(source.read())), sizeBytes, stall);
-      const asked = { method: "PUT", path: PATH.localBlob(key), headers, body, onHeaders } as const;
-      const answer = await this.ask(asked, stall).finally(end);
+      const asked = { method: "PUT", path: PATH.localBlob(key), headers } as const;
+      const answer = (await this.offerFile(asked, source, stall)) ?? (await this.sendBytes(asked, source, stall));
       if (answer.statusCode !== 200 && answer.statusCode !== 201) throw this.errorOfAnswer(answer);
       const outcome = header(answer, HEADER.outcome);
       return {
@@ -182,6 +184,29 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
         outcome: outcome === "known" || outcome === "replaced" ? outcome : "stored",
       };
     });
+  }
+
+  /** Lets the node of another drive read the staged file. Returns null if it needs the bytes. */
+  private async offerFile(asked: PeerRequest, source: BlobSource, stall: IdleTimeout): Promise<WholeAnswer | null> {
+    const { sharedFile, sizeBytes } = source;
+    if (!sharedFile || sizeBytes > SHARED_FILE_MAX_BYTES) return null;
+    const headers = {
+      ...asked.headers,
+      [HEADER.stagedBy]: sharedFile.stagedBy,
+      [HEADER.stagedName]: sharedFile.name,
+      [HEADER.blobSize]: String(sizeBytes),
+    };
+    const answer = await this.ask({ ...asked, headers, onHeaders: sharedFile.onProgress }, stall);
+    return answer.statusCode === 412 ? null : answer;
+  }
+
+  private async sendBytes(asked: PeerRequest, source: BlobSource, stall: IdleTimeout): Promise<WholeAnswer> {
+    const { sizeBytes } = source;
+    const headers = { ...asked.headers, "content-length": String(sizeBytes) };
+    const bytes = source.inMemory?.();
+    const { onHeaders, counting, end } = await this.wire.takeTurn(sizeBytes, stall);
+    const body = bytes ?? progressing(counting(releasedWhenSent(source.read())), sizeBytes, stall);
+    return this.ask({ ...asked, headers, body, onHeaders }, stall).finally(end);
   }
 
   withdraw(key: Key): Promise<void> {
@@ -235,8 +260,6 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     items: readonly BatchItem[],
     purpose: ReplicaPurpose,
   ): Promise<ReadonlyArray<PutReceipt | CaskError>> {
-    const [first] = items as [BatchItem];
-    if (items.length === 1) return [await this.putAlone(first.key, sourceOfBytes(first.bytes), purpose)];
     const body = encodeBatch(items);
     const stallMs = PEER_STALL_TIMEOUT_MS + body.length / PEER_SYNC_MIN_BYTES_PER_MS;
     const answer = await this.postBatch(PATH.batch, body, stallMs, SMALL_BODY_MAX_BYTES, { [HEADER.purpose]: purpose });

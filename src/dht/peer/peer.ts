@@ -28,6 +28,18 @@ export interface BlobSource {
   inMemory?(): Uint8Array | undefined;
   /** If set, the receiver may compare this with its own fingerprints instead of computing the key. See `HashCheck`. */
   readonly fingerprintsDigest?: string | undefined;
+  /** Set if the receiver is on this machine, and may read the bytes itself. */
+  readonly sharedFile?: SharedStage | undefined;
+}
+
+/** A staged upload, as another drive's node finds it. */
+export interface SharedStage {
+  /** The base URL of this node. */
+  readonly stagedBy: string;
+  /** See `Stage.fileName`. */
+  readonly name: string;
+  /** Called whenever the receiver reports that it is still at work. */
+  readonly onProgress: () => void;
 }
 
 /** Must be verified, unless `isVerified` is set. Iterate `chunks` to the end or call `close`. */

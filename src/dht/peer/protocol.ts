@@ -22,7 +22,10 @@ export const HEADER = {
   store: "x-cask-store",
   /** In the response to a GET: "true" if the blob belongs to an object, and is large. */
   ofFile: "x-cask-of-file",
-  /** In a response with frames: the size of the whole blob. */
+  /** In a PUT without a body, between the drives of a machine: see `SharedStage`. */
+  stagedBy: "x-cask-staged-by",
+  stagedName: "x-cask-staged-name",
+  /** In such a PUT, and in a response with frames: the size of the whole blob. */
   blobSize: "x-cask-blob-size",
   /** In a request that stores replicas: their `ReplicaPurpose`. */
   purpose: "x-cask-purpose",

@@ -95,6 +95,11 @@ export class ReplicaReader {
     };
   }
 
+  /** Whether a large replica can be verified without hashing it. */
+  async hasFingerprints(key: Key, blob: StoredBlob): Promise<boolean> {
+    return (await this.fingerprintsOf(key, blob)) !== null;
+  }
+
   private saveFingerprints(key: Key, blob: StoredBlob, blocks: Buffer): void {
     this.options.fingerprints.set(key, blob.generation, blocks);
     void blob.fingerprints?.write(encodeFingerprints(key, blob.sizeBytes, blocks));

@@ -11,6 +11,7 @@ import type { Backend, Stage } from "../storage/backend.ts";
 import { BlockFingerprints } from "./fingerprints.ts";
 import { endsWithFooter, tailOf } from "./footer.ts";
 import { digestOfFingerprints, encodeFingerprints } from "./stored-fingerprints.ts";
+import type { TakeTurn } from "./upload-turns.ts";
 import { isSmall } from "./verify.ts";
 
 /** A complete, hashed upload, which is sent to all owners from the stage of the local backend. */
@@ -49,6 +50,8 @@ export type StageUploadOptions = ReceivedUpload & {
   readonly backend: Pick<Backend, "stage">;
   readonly maxBytes: number;
   readonly syncsEarly?: boolean;
+  /** Only for a large upload from a client. */
+  readonly takeTurn?: TakeTurn | undefined;
 };
 
 /** A body that was read to its end. */
@@ -187,7 +190,7 @@ async function fill(
   stage: Stage,
   chunks: AsyncIterable<Uint8Array>,
   { hasher, blocks }: { readonly hasher: RunningHash | null; readonly blocks: BlockFingerprints | null },
-  { maxBytes, complete }: BesidesBody,
+  { maxBytes, complete, takeTurn }: BesidesBody,
 ) {
   let tail: Uint8Array = Buffer.alloc(0);
   let receivedBytes = 0;
@@ -199,11 +202,13 @@ async function fill(
       receivedBytes += chunk.length;
       if (receivedBytes > maxBytes) throw tooLarge(maxBytes);
       if (writing) await Promise.all([writing, hashing]);
+      const endTurn = takeTurn && (await takeTurn(chunk.length));
       tail = tailOf(tail, chunk); // before the chunk is released
       writing = writeAndRecycle(stage, chunk);
       writing.catch(() => undefined); // the next await of it rejects
       hashing = hasher?.update(chunk);
       hashing?.catch(() => undefined);
+      if (endTurn) void Promise.allSettled([writing, hashing]).then(endTurn);
       blocks?.add(chunk);
     }
     const digests = await complete();

@@ -50,6 +50,8 @@ export interface Stage {
   read(): AsyncIterable<Uint8Array>;
   /** Returns all bytes if they are still in memory. Must not be modified or released; valid until `abort`. */
   inMemory?(): Uint8Array | undefined;
+  /** Set if all bytes are in a file of the data folder. With this name, a `SiblingDrive` reads them until `abort`. */
+  readonly fileName?: string | undefined;
   /** `commit` then keeps these bytes as the `StoredFingerprints` of a new replica. */
   setFingerprints?(bytes: Uint8Array): void;
   /**

@@ -1,6 +1,7 @@
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { inTurn, WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
+import { BATCHED_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../../dht/blobs/put.ts";
 import { hasEncryption } from "../../dht/peer/encryption-protocol.ts";
 import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
@@ -20,6 +21,7 @@ import { inheritedAcl } from "../metadata/store/versions/inheritance.ts";
 import { defaultRetention, isVersioned } from "../metadata/store/versions/versioning.ts";
 import { type ConditionalWrite, type Expected, proposeWrite, type WriteOutcome } from "./conditional-writes.ts";
 import { type ObjectBody, type ReceivedObject, receiveCiphertext, receiveEncrypted } from "./encrypted-upload.ts";
+import { UploadGroups } from "./groups.ts";
 import type { Lookup } from "./lookup.ts";
 import { type Description, footerOf, type NewObject, rowOf } from "./new-object.ts";
 import type { Uses } from "./services.ts";
@@ -87,11 +89,13 @@ export interface PublishRequest {
 export class Uploads {
   private readonly options: UploadsOptions;
   private readonly deferred: DeferredRows;
+  private readonly groups: UploadGroups;
   private readonly editing = new KeyedMutex();
 
   constructor(options: UploadsOptions) {
     this.options = options;
     this.deferred = new DeferredRows(options.metastore);
+    this.groups = new UploadGroups(options.clock);
   }
 
   /**
@@ -102,6 +106,25 @@ export class Uploads {
    * last word.
    */
   async write(asked: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
+    let leaveGroup: (() => void) | undefined;
+    const joinGroup = async ({ sizeBytes }: NewVersion) => {
+      if (sizeBytes <= BATCHED_BLOB_MAX_BYTES && !this.options.replicator.isAlone)
+        leaveGroup = await this.groups.join();
+    };
+    try {
+      return await this.takeSteps(asked, body, joinGroup, signal);
+    } finally {
+      leaveGroup?.();
+    }
+  }
+
+  /** `joinGroup` is called once the body has arrived, so that a slow client holds up no other. */
+  private async takeSteps(
+    asked: NewObject,
+    body: ObjectBody,
+    joinGroup: (row: NewVersion) => Promise<void>,
+    signal?: AbortSignal,
+  ): Promise<StoredObject> {
     const { replicator, metastore, buckets, lookup } = this.options;
     const object = asked.edits ? await this.guardEdit(asked, asked.edits) : asked;
     const { bucket, name, expected } = object;
@@ -115,7 +138,8 @@ export class Uploads {
     const follows = this.followed(bucket);
     const upload = await this.prepare(object, body, begun);
 
-    const onReceived = (received: NewVersion) => {
+    const onReceived = async (received: NewVersion) => {
+      await joinGroup(received);
       // The object may have been made private while the body arrived.
       if (this.inheritsAcl(object)) begun = replicator.renew(begun);
       return this.checkQuotaEarly(object, received, begun);

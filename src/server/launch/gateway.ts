@@ -20,7 +20,7 @@ const FLAGS = { s3: "--address", main: "--console-address" } as const;
 
 export type Addresses = Readonly<Record<Api, { readonly host: string; readonly port: number }>>;
 
-/** Binds a machine's S3 and console addresses, and decides which nodes accept their connections (decision 134). */
+/** Binds a machine's S3 port and main port, and decides which nodes accept their connections (decision 134). */
 export class Gateway {
   private readonly supervisor: Supervisor;
   private readonly servingCount: number;
@@ -101,7 +101,7 @@ export class Gateway {
   }
 
   /**
-   * The first healthy nodes share S3. The console address is also the first node's own, so that node keeps it
+   * The first healthy nodes share S3. The main port is also the first node's own, so that node keeps it
    * while its drive works. A node that is short of space, unhealthy or unresponsive gets connections only if all are.
    */
   private choose(api: Api): Child[] {
@@ -117,7 +117,7 @@ export class Gateway {
     return (working[0] === children[0] ? working : best).slice(0, 1);
   }
 
-  /** A node that stands in at the console address forwards some requests to the first node. */
+  /** A node that stands in at the main port forwards some requests to the first node. */
   private announceFirstNode(): void {
     const { children } = this.supervisor;
     const first = children[0] as Child;

@@ -1,6 +1,8 @@
 import { rmSync } from "node:fs";
+import { join } from "node:path";
 import { type Environment, setDiskThreads } from "../../config/config.ts";
 import { borrowableFractionOf, budgetOf, logBudget, memorySettingFor } from "../../config/memory-setting.ts";
+import { OWN_FOLDER } from "../../config/minio/folder.ts";
 import { serverSettings } from "../../config/minio/translation.ts";
 import { cannotStart } from "../../config/minio/variables.ts";
 import { SystemClock } from "../../core/async/clock.ts";
@@ -13,6 +15,8 @@ import { keepYoungGenerationSmall } from "../../core/memory/young-generation.ts"
 import { SystemRandom } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
 import { type DriveSockets, isPrivateFolder } from "../../dht/peer/drive-sockets.ts";
+import { openSiblingDrives } from "../../dht/storage/disk/sibling-drive.ts";
+import { systemFiles } from "../../dht/storage/fs/file-system.ts";
 import { EXIT } from "../node/exit-codes.ts";
 import { MachineAddress, type MachineAddressOptions } from "../node/machine-address.ts";
 import { type DriveAttributes, OwnDrive } from "../node/own-drive.ts";
@@ -33,6 +37,8 @@ interface DriveAssignment {
   readonly drive: DriveAttributes;
   readonly address: MachineAddressOptions;
   readonly borrowableFraction: number;
+  /** The data folders of the other drives, by the base URL of their nodes. */
+  readonly siblingFolders?: Readonly<Record<string, string>>;
 }
 
 /**
@@ -86,13 +92,16 @@ export async function runServer(args: readonly string[], env: Environment, log: 
 
 /** Runs the node of one drive, in a process that `runServer` has started. */
 export function runDrive(args: readonly string[], env: Environment): Promise<void> {
-  const { drive, address, borrowableFraction } = JSON.parse(env[ASSIGNMENT] as string) as DriveAssignment;
+  const assignment = JSON.parse(env[ASSIGNMENT] as string) as DriveAssignment;
+  const { drive, address, borrowableFraction, siblingFolders: folders = {} } = assignment;
+  const clock = new SystemClock();
   TRANSFERS.borrowableFraction = borrowableFraction;
   return runNode({
     read: () => serverSettings(args, env),
     isSupervised: true,
     drive: new OwnDrive(drive, (id) => send(process, { kind: "cluster id", id })),
-    address: new MachineAddress(address, new SystemClock()),
+    address: new MachineAddress(address, clock),
+    siblingDrives: openSiblingDrives({ folders, files: systemFiles, clock }),
   });
 }
 
@@ -152,13 +161,15 @@ function planProcesses(
   const { CASK_PORT: port } = machine.config;
   const budgets = nodeBudgets(budgetOf(machine.config), { nodeCount: machine.folders.length, servingCount });
   const borrowableFraction = borrowableFractionOf(machine.config, servingCount);
+  const dataFolders = machine.folders.map((folder, index) => [machine.urls[index], join(folder, OWN_FOLDER)]);
   return machine.folders.map(
     (folder, index): PlannedNode => ({
       folder,
       async command() {
         const { args, env, drive } = await machine.prepare(index);
         const address = { port, driveIndex: index, driveSockets };
-        const assignment: DriveAssignment = { drive, address, borrowableFraction };
+        const siblingFolders = Object.fromEntries(dataFolders.toSpliced(index, 1));
+        const assignment: DriveAssignment = { drive, address, borrowableFraction, siblingFolders };
         const sizes = sizesFor(budgets[index] as number);
         const nodeArgs = [
           ...smallHeapFlags(index < servingCount, sizes),

@@ -8,6 +8,7 @@ import { Get } from "../../dht/blobs/get.ts";
 import { LateUploads } from "../../dht/blobs/late-uploads.ts";
 import { Put } from "../../dht/blobs/put.ts";
 import { REJECTED_UPLOADS_FILE, RejectedUploads } from "../../dht/blobs/rejected-uploads.ts";
+import { SiblingReplicas } from "../../dht/blobs/sibling-replicas.ts";
 import { Twins } from "../../dht/blobs/twins.ts";
 import { UncheckedReplicas } from "../../dht/blobs/unchecked-replicas.ts";
 import { UnknownMembers } from "../../dht/blobs/unknown-members.ts";
@@ -17,6 +18,7 @@ import { ReadRepair } from "../../dht/repair/read-repair.ts";
 import { endsWithFooter } from "../../dht/replica/footer.ts";
 import { VouchServer } from "../../dht/replica/vouch-server.ts";
 import { BlobCache } from "../../dht/storage/blob-cache.ts";
+import type { SiblingDrives } from "../../dht/storage/disk/sibling-drive.ts";
 import type { FileSystem } from "../../dht/storage/fs/file-system.ts";
 import { StateFile } from "../../dht/storage/fs/state-file.ts";
 import type { Members } from "./members.ts";
@@ -30,11 +32,13 @@ interface BlobsOptions extends Omit<Replicas, "identity">, Pick<Members, "cluste
   readonly config: Config;
   readonly random: Random;
   readonly files: FileSystem | undefined;
+  readonly siblingDrives: SiblingDrives | undefined;
 }
 
 export async function buildBlobs(options: BlobsOptions) {
   const { backend, localPeer, queue, gaps, writes, cluster, heartbeat, config, clock, random, log } = options;
   const { CASK_MAX_UPLOAD_SIZE: maxUploadBytes, CASK_TRIM_GRACE: trimGraceMs } = config;
+  const { siblingDrives } = options;
   const view = () => cluster.view();
   const cache = new BlobCache(config.CASK_CACHE_BYTES);
   const readRepair = new ReadRepair(queue, clock);
@@ -50,6 +54,7 @@ export async function buildBlobs(options: BlobsOptions) {
     cache: cacheOfDownloads,
     readOwn: (key, ms, fingerprint) => localPeer.tryReadSmall(key, ms, undefined, fingerprint),
     mayBeHere: (key) => backend.mayBeHere(key),
+    siblings: siblingDrives && new SiblingReplicas(siblingDrives, log),
     unknownMembers: new UnknownMembers({ view, meet: ({ baseUrl }) => heartbeat.meet(baseUrl) }),
     onFetched: (key, isMissing) => readRepair.fetched(key, isMissing),
     clock,
@@ -60,7 +65,7 @@ export async function buildBlobs(options: BlobsOptions) {
   const needsTwoZones = config.CASK_NAMES_QUORUM === "majority";
   const slowPeers = new SlowPeers(clock);
   const lateUploads = new LateUploads(memorySizes().stagedBytes / 2);
-  const replication = { slowPeers, lateUploads, inTransit: localPeer.inTransit, onUnderReplicated };
+  const replication = { slowPeers, lateUploads, siblingDrives, inTransit: localPeer.inTransit, onUnderReplicated };
   const journal = new UploadJournal({ view, random });
   const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
   const unchecked = new UncheckedReplicas({ view, vouchServer, log });

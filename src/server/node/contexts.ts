@@ -154,6 +154,7 @@ export function mainPortContexts(
       secrets: guards.secrets,
       removeReplica,
       vouchServer,
+      siblingDrives: parts.machine.siblingDrives ?? new Map(),
       cleanUp: parts.cleanUp.participant,
       journal,
       status,

@@ -12,6 +12,7 @@ import type { RemotePeer } from "../../dht/peer/peer.ts";
 import type { PeerTrust } from "../../dht/peer/proof.ts";
 import { isGoNode, type NodeInfo } from "../../dht/peer/protocol.ts";
 import { makeTablesInThread } from "../../dht/placement/table-thread.ts";
+import type { SiblingDrives } from "../../dht/storage/disk/sibling-drive.ts";
 import { type FileSystem, systemFiles } from "../../dht/storage/fs/file-system.ts";
 import type { MachineAddress } from "./machine-address.ts";
 import type { OwnDrive } from "./own-drive.ts";
@@ -30,6 +31,8 @@ export interface Machine {
   readonly drive?: OwnDrive | undefined;
   /** The address that the machine's nodes share, if `cask server` runs several drives. */
   readonly address?: MachineAddress | undefined;
+  /** The other drives, if `cask server` runs several. */
+  readonly siblingDrives?: SiblingDrives | undefined;
   /** How to start the other nodes again, if `cask start` has started this one. */
   readonly startCommands?: StartCommands | undefined;
 }

@@ -129,7 +129,8 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   await fullDisk.check();
   const hasData = () => (backend.ready && backend.count > 0) || metastore.table.greatestId() !== null;
   const members = await buildMembers(dependencies, { replicas, knownMembers, known, metrics, authorities, hasData });
-  const blobs = await buildBlobs({ ...replicas, ...members, config, files: machine.fileSystem, clock, random, log });
+  const { fileSystem: files, siblingDrives } = machine;
+  const blobs = await buildBlobs({ ...replicas, ...members, config, files, siblingDrives, clock, random, log });
   const objectLayer = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
   const { objects, replicator, sidecars, collector } = objectLayer;
   const { buckets, history } = objects;

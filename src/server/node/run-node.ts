@@ -17,7 +17,7 @@ import { fitHeap, fitProcess } from "./memory.ts";
 import { createNode } from "./node.ts";
 import { serveSupervisor } from "./supervised.ts";
 
-export interface RunOptions extends Pick<Machine, "drive" | "address" | "startCommands"> {
+export interface RunOptions extends Pick<Machine, "drive" | "address" | "siblingDrives" | "startCommands"> {
   /** Returns the settings. May throw BAD_CONFIG. */
   readonly read?: () => GivenSettings;
   /** Whether a `Supervisor` has started this process. */
@@ -30,10 +30,10 @@ export interface RunOptions extends Pick<Machine, "drive" | "address" | "startCo
 
 const fromEnvironment = (): GivenSettings => ({ env: withLocalSecret(environment()), warnings: [] });
 
-async function loadOrExit(read: () => GivenSettings) {
+async function loadOrExit(read: () => GivenSettings, siblingCount: number) {
   try {
     const resolved = resolveSettings(read());
-    setDiskThreads(resolved.config);
+    setDiskThreads(resolved.config, siblingCount);
     if (!resolved.isServer) await assertSafeFolders(resolved.config);
     return resolved;
   } catch (error) {
@@ -48,11 +48,12 @@ async function main({
   isSupervised,
   drive,
   address,
+  siblingDrives,
   startCommands,
   onListening,
   onStart,
 }: RunOptions): Promise<void> {
-  const { env, config, warnings } = await loadOrExit(read);
+  const { env, config, warnings } = await loadOrExit(read, siblingDrives?.size ?? 0);
   establishTrust(config.CASK_SSL_CA, serversIn(readSettingFiles(env).env));
   fitProcess(config);
   const logRing = new LogRing();
@@ -74,7 +75,7 @@ async function main({
   };
   const node = await createNode({
     config,
-    machine: { ...thisMachine, drive, address, startCommands },
+    machine: { ...thisMachine, drive, address, siblingDrives, startCommands },
     log,
     logRing,
     onFatal: (error) => {

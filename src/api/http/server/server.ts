@@ -91,7 +91,12 @@ export class HttpServer {
     };
     this.server = options.tls
       ? createTlsServer(
-          { ...settings, ...options.tls, SNICallback: (name, done) => done(null, options.contextFor?.(name)) },
+          {
+            ...settings,
+            ...options.tls,
+            ciphers: ciphers(),
+            SNICallback: (name, done) => done(null, options.contextFor?.(name)),
+          },
           handler,
         )
       : createServer(settings, handler);
@@ -196,7 +201,7 @@ export class HttpServer {
 
   /** Replaces the TLS certificate for new connections. Throws if the certificate and key don't match. */
   renew(tls: { readonly cert: string; readonly key: string }): void {
-    if (this.server instanceof TlsServer) this.server.setSecureContext(tls);
+    if (this.server instanceof TlsServer) this.server.setSecureContext({ ...tls, ciphers: ciphers() });
   }
 
   /** Waits a limited time for active requests, then closes the rest. */
@@ -277,4 +282,11 @@ function cannotListen(address: string, setting: string, error: NodeJS.ErrnoExcep
   const hint =
     error.code === "EADDRINUSE" ? `another process uses this port; set ${setting}` : `check CASK_HOST and ${setting}`;
   return new CaskError("BAD_CONFIG", `cannot listen on ${address}: ${error.message} (${hint})`, error);
+}
+
+/** Node.js prefers AES-256 for TLS 1.3. This prefers the faster AES-128, as Go and browsers do, and adds no cipher. */
+function ciphers(): string {
+  const names = process.getBuiltinModule("node:tls").DEFAULT_CIPHERS.split(":");
+  const isFaster = (name: string) => name === "TLS_AES_128_GCM_SHA256";
+  return [...names.filter(isFaster), ...names.filter((name) => !isFaster(name))].join(":");
 }

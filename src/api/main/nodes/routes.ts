@@ -34,12 +34,13 @@ import { holdReplica } from "../../http/transfer/request-memory.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { uploadOf } from "../../http/transfer/upload.ts";
-import { expressPath } from "../../schemas/routes.ts";
+import { expressPath, pathOf } from "../../schemas/routes.ts";
 import type { PeerContext } from "../../serving/context.ts";
 import { answerOverview } from "../../status/snapshot.ts";
 import { acceptedPurpose, fetchBatch, putBatch } from "./batches.ts";
 import { getLocal } from "./get-replica.ts";
 import { assertSupportedSender } from "./sender-version.ts";
+import { siblingUploadOf } from "./sibling-upload.ts";
 
 /** After this many interim responses (15 minutes) the request is considered stuck. */
 export const PEER_PROCESSING_MAX_COUNT = 1_200;
@@ -94,7 +95,7 @@ export function localRoutes(context: PeerContext): Router {
   });
   post(PATH.digests, async (json) => digestsJson(await localPeer.digests(parseRanges(json))));
   post(PATH.keys, (json) => localPeer.keysIn(parseRangeRequest(json)));
-  postMetadata(PATH.announce, (json) => context.exchange.answerAnnouncement(parseAnnouncement(unsealed(json))));
+  router.post(PATH.announce, (req, res) => answerAnnouncement(context, req, res));
   postMetadata(PATH.changeFile, async (json) => ({
     copies: await context.decider.decide(parseConditionalChange(json)),
   }));
@@ -120,14 +121,24 @@ export function localRoutes(context: PeerContext): Router {
   return router;
 }
 
+/** The caller must have passed `guard`. */
+export async function answerAnnouncement(
+  context: PeerContext,
+  req: IncomingMessage,
+  res: ServerResponse,
+): Promise<void> {
+  const announcement = parseAnnouncement(unsealed(await readMetadataRequest(req, context)));
+  sendJson(res, 200, await context.exchange.answerAnnouncement(announcement));
+}
+
 /** An empty body counts as an empty object. A version vector may be longer than other requests. */
-async function readJson(req: Request, context: PeerContext): Promise<Json> {
-  const hasVector = [PATH.changes, PATH.announce, PATH.names].some((path) => path === req.path);
+async function readJson(req: IncomingMessage, context: PeerContext): Promise<Json> {
+  const hasVector = [PATH.changes, PATH.announce, PATH.names].some((path) => path === pathOf(req));
   const bytes = await readBytes(req, hasVector ? CHANGES_LINE_MAX_BYTES : SMALL_BODY_MAX_BYTES, context);
   return parseJsonObject(bytes.toString("utf8") || "{}");
 }
 
-async function readMetadataRequest(req: Request, context: PeerContext): Promise<Json> {
+async function readMetadataRequest(req: IncomingMessage, context: PeerContext): Promise<Json> {
   const json = await readJson(req, context);
   const sender = { version: req.headers[HEADER.version], uuid: json["member"] ?? json["from"] };
   assertSupportedSender(sender, context.cluster.members());
@@ -219,8 +230,9 @@ async function storeReplica(context: PeerContext, req: IncomingMessage, key: Key
 
 async function replicaIn(context: PeerContext, req: IncomingMessage, expected: Key | undefined) {
   const purpose = acceptedPurpose(context, req);
-  await holdReplica(req, contentLength(req));
-  const upload = await uploadOf(req, context, expected);
+  const shared = expected && siblingUploadOf(req, expected, context.siblingDrives);
+  await holdReplica(req, shared ? shared.sizeBytes : contentLength(req));
+  const upload = shared ?? (await uploadOf(req, context, expected));
   // Staging alone would take space that belongs to uploads. The commit checks the space again.
   if (purpose !== "upload") await context.writes.charge(upload.sizeBytes ?? 0, purpose);
   // The node that received the upload from the client has applied the limit.

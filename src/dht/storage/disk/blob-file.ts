@@ -11,7 +11,7 @@ import { SharedFile } from "../fs/shared-file.ts";
 import { isAbsent, isUnreadable, storageFailure } from "../fs/storage-error.ts";
 
 /** O_NONBLOCK: do not hang on a named pipe. O_NOFOLLOW: do not serve links, which listings skip. */
-const READ_FLAGS = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW;
+export const READ_FLAGS = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW;
 
 export interface Located extends Stat {
   readonly path: string;
@@ -99,7 +99,12 @@ async function assertFolder(files: FileSystem, folder: string): Promise<void> {
 }
 
 function located(stats: BigIntStats, path: string, isLegacy: boolean): Located {
+  return { path, isLegacy, ...statOfFile(stats, path) };
+}
+
+/** Throws STORAGE_FAILED for anything but a regular file. */
+export function statOfFile(stats: BigIntStats, path: string): Stat {
   if (!stats.isFile()) throw new CaskError("STORAGE_FAILED", `${path} is not a file: move it away`);
   const generation = `${stats.ino}-${stats.size}-${stats.mtimeNs}-${stats.ctimeNs}` as Generation;
-  return { path, isLegacy, sizeBytes: Number(stats.size), generation };
+  return { sizeBytes: Number(stats.size), generation };
 }

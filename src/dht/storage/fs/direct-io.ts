@@ -1,5 +1,6 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
+import { systemCode } from "../../../core/errors.ts";
 import { paddedForDirectIo } from "../../../core/memory/buffer-pool.ts";
 import { type FileSystem, removeIfThere, writeAll } from "./file-system.ts";
 
@@ -11,6 +12,26 @@ export class DirectFiles {
 
   constructor(files: FileSystem) {
     this.files = files;
+  }
+
+  /**
+   * Opens an existing file a second time, for `tryWrite`. Returns null if not possible: the caller then writes through
+   * the page cache, which also reports a failing disk.
+   */
+  async reopen(path: string): Promise<FileHandle | null> {
+    if (!this.isSupported) return null;
+    return this.files.open(path, constants.O_WRONLY | constants.O_DIRECT).catch(() => null);
+  }
+
+  /** Returns false if the file system refuses such a write. Does not sync. */
+  async tryWrite(handle: FileHandle, blocks: Uint8Array, position: number): Promise<boolean> {
+    try {
+      await writeAll(handle, blocks, position);
+      return true;
+    } catch (error) {
+      if (systemCode(error) === "EINVAL") return false;
+      throw error;
+    }
   }
 
   /** Returns null if not possible. Does not sync. */
@@ -29,7 +50,7 @@ export class DirectFiles {
       return handle;
     } catch (error) {
       await handle?.close();
-      if ((error as NodeJS.ErrnoException).code !== "EINVAL") throw error;
+      if (systemCode(error) !== "EINVAL") throw error;
       this.isSupported = false;
       await removeIfThere(this.files, path); // Linux creates the file even if it then rejects the flag
       return null;

@@ -9,6 +9,7 @@ export const SEGMENTS_FORMAT = 2;
 
 const FOLDER_COUNT = 256;
 const REST_PATTERN = /^[0-9a-f]{38}$/;
+const STAGED_PATTERN = /^[0-9a-f]+$/;
 const PAIR_PATTERN = /^[0-9a-f]{2}$/;
 const QUARANTINED_PATTERN = /^([0-9a-f]{40})\.[0-9a-f]+$/;
 /** Go Cask stores a blob 20 folders deep, with two digits each. */
@@ -78,6 +79,10 @@ export function keyOfFile(folderName: string, fileName: string): Key | null {
 export function keyOfLegacyFile(pairs: readonly string[], fileName: string): Key | null {
   const key = `sha1:${pairs.join("")}`;
   return fileName === LEGACY_NAME && isKey(key) ? key : null;
+}
+
+export function isStagedName(name: string): boolean {
+  return STAGED_PATTERN.test(name);
 }
 
 export function isPair(name: string): boolean {

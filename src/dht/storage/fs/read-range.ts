@@ -75,7 +75,7 @@ export async function readPooled(handle: FileHandle, length: number, position: n
 
 /** Allocating memory for each read costs more than the read. */
 function readWhole(options: ReadRangeOptions, start: number, length: number): Promise<Buffer> {
-  return readChunk(options, start, length, length > READ_CHUNK_BYTES ? LARGE_BUFFERS : null);
+  return readInTurn(options, start, length, length > READ_CHUNK_BYTES ? LARGE_BUFFERS : null);
 }
 
 /** Returns null at the start of the file, and if the budget is used up. */
@@ -95,7 +95,7 @@ function beginSmall(options: ReadRangeOptions, at: number): Chunk {
 }
 
 function begin(options: ReadRangeOptions, at: number, length: number, pool: BufferPool | null): Promise<Buffer> {
-  const reading = readChunk(options, at, length, pool);
+  const reading = readInTurn(options, at, length, pool);
   reading.catch(() => undefined); // the caller gets the rejection with the next chunk, if it asks for one
   return reading;
 }
@@ -105,18 +105,19 @@ function giveUp({ bytes, release }: Chunk): void {
   bytes.then(releaseBuffer, () => undefined).then(release);
 }
 
-function readChunk(options: ReadRangeOptions, at: number, length: number, pool: BufferPool | null): Promise<Buffer> {
-  const read = () => readNow(options, at, length, pool);
+function readInTurn(options: ReadRangeOptions, at: number, length: number, pool: BufferPool | null): Promise<Buffer> {
+  const read = () => readChunk(options, at, length, pool?.take());
   return options.inTurn ? options.inTurn(read) : read();
 }
 
-function readNow(
-  { handle, path }: ReadRangeOptions,
+/** Reads exactly `length` bytes, into the pooled buffer if there is one. */
+export function readChunk(
+  { handle, path }: Pick<ReadRangeOptions, "handle" | "path">,
   at: number,
   length: number,
-  pool: BufferPool | null,
+  pooled: BufferWriter | null | undefined,
 ): Promise<Buffer> {
-  const writer = pool?.take() ?? BufferWriter.allocate(length);
+  const writer = pooled ?? BufferWriter.allocate(length);
   return writer.fillAndSeal(length, async (into) => {
     const bytes = await readFully(handle, into, at).catch((error: unknown) =>
       Promise.reject(storageFailure(error, `reading ${path}`)),

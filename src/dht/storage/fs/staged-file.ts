@@ -3,7 +3,7 @@ import type { FileHandle } from "node:fs/promises";
 import { CaskError, hasCode, messageOf, SPACE_ADVICE } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import { MIB, SPACE_CHECK_EVERY_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../../core/limits.ts";
-import { type BufferPool, isPooled } from "../../../core/memory/buffer-pool.ts";
+import { type BufferPool, DISK_BLOCK_BYTES, isPooled, paddedForDirectIo } from "../../../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../../../core/memory/byte-budget.ts";
 import type { Random } from "../../../core/random.ts";
 import { stageReserveOf } from "../../../core/space-policy.ts";
@@ -68,6 +68,9 @@ export class DiskStage implements Stage, StagedBytes {
   /** Undefined once the bytes are only in the file, and after the end. */
   private memory: StageMemory | undefined;
   private handle: FileHandle | undefined;
+  /** A second handle for chunks that bypass the page cache. Null if the file system has no direct I/O. */
+  private directHandle: FileHandle | null | undefined;
+  private name: string | undefined;
   private path: string | undefined;
   private unsyncedBytes = 0;
   private syncsEarly = false;
@@ -92,6 +95,10 @@ export class DiskStage implements Stage, StagedBytes {
   /** The disk space that an abort would free. */
   get uncommittedBytes(): number {
     return this.handle && this.state === "open" ? this.size : 0;
+  }
+
+  get fileName(): string | undefined {
+    return this.memory || this.options.isTemporary ? undefined : this.name;
   }
 
   get isAborted(): boolean {
@@ -221,7 +228,7 @@ export class DiskStage implements Stage, StagedBytes {
   private async appendToFile(chunk: Uint8Array): Promise<void> {
     await this.checkSpace(chunk.length);
     const handle = this.open();
-    await writeAll(handle, chunk, this.size);
+    if (!(await this.tryAppendDirectly(chunk))) await writeAll(handle, chunk, this.size);
     this.unsyncedBytes += chunk.length;
     const dueBytes = this.syncsEarly && !this.syncing ? EARLY_SYNC_BYTES : SYNC_EVERY_BYTES;
     if (this.unsyncedBytes < dueBytes) return;
@@ -235,6 +242,18 @@ export class DiskStage implements Stage, StagedBytes {
       .finally(() => {
         this.syncing = undefined;
       });
+  }
+
+  /**
+   * Only copies from another drive come in page-aligned buffers. That drive has the same bytes in the page cache.
+   * Direct writes cover whole pages, so they never share one with a cached write.
+   */
+  private async tryAppendDirectly(chunk: Uint8Array): Promise<boolean> {
+    const { direct } = this.options;
+    const isAligned = this.size % DISK_BLOCK_BYTES === 0 && paddedForDirectIo(chunk)?.length === chunk.length;
+    if (!direct || !isAligned) return false;
+    if (this.directHandle === undefined) this.directHandle = await direct.reopen(this.path as string);
+    return this.directHandle !== null && direct.tryWrite(this.directHandle, chunk, this.size);
   }
 
   /** After a failed sync the kernel may have dropped bytes. The next sync then succeeds. */
@@ -257,6 +276,7 @@ export class DiskStage implements Stage, StagedBytes {
     this.released = true;
     this.dropMemory();
     await this.syncing;
+    await this.orNotice("closed", this.directHandle?.close());
     await this.orNotice("closed", this.handle?.close());
     if (path === undefined) return;
     await this.orNotice("removed; the next start will do it", removeIfThere(this.options.files, path));
@@ -282,7 +302,8 @@ export class DiskStage implements Stage, StagedBytes {
 
   private newPath(): string {
     const { layout, random } = this.options;
-    return layout.staged(random.hex(NAME_BYTES));
+    this.name = random.hex(NAME_BYTES);
+    return layout.staged(this.name);
   }
 
   private open(): FileHandle {

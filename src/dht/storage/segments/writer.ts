@@ -1,5 +1,6 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
+import { endOfTick } from "../../../core/async/end-of-tick.ts";
 import { type CaskError, systemCode } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import { MIB } from "../../../core/limits.ts";
@@ -135,6 +136,8 @@ export class SegmentWriter {
   }
 
   private async run(): Promise<void> {
+    // The replicas of one request arrive together. The first would otherwise get a sync of its own.
+    await endOfTick();
     while (this.waiting.length > 0) {
       const batch = this.takeBatch();
       try {

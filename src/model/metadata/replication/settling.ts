@@ -1,4 +1,5 @@
 import { untilAny } from "../../../core/async/deadlines.ts";
+import { endOfTick } from "../../../core/async/end-of-tick.ts";
 import { WAIT_MAX_MS } from "../../../core/async/request-limit.ts";
 import { CaskError, withAddress } from "../../../core/errors.ts";
 import { lastSignOfLife, lenient } from "../../../dht/peer/lenient-clock.ts";
@@ -36,6 +37,8 @@ export class Settling {
   /** Grows with each announcement to all nodes. */
   count = 0;
   private readonly options: SettlingOptions;
+  /** A call of `settleNow` that has not begun, and so covers all rows that are stored by now. */
+  private shared: Promise<number> | undefined;
   private failedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: SettlingOptions) {
@@ -77,7 +80,18 @@ export class Settling {
   }
 
   /** Returns how many nodes have the rows. Rejects with TOO_FEW_COPIES; they may then be settled later. */
-  async settle(copies: Copies): Promise<number> {
+  settle(copies: Copies): Promise<number> {
+    if (copies !== "quorum") return this.settleNow(copies);
+    // The uploads of one transaction arrive here together. The first would otherwise start a round of its own, and the
+    // others would wait for a second one, although the first has carried their rows.
+    this.shared ??= endOfTick().then(() => {
+      this.shared = undefined;
+      return this.settleNow(copies);
+    });
+    return this.shared;
+  }
+
+  private async settleNow(copies: Copies): Promise<number> {
     const { metastore, exchange, members, settled, delegation } = this.options;
     const counted = members.delegates ? null : await this.settleAsVoter(copies);
     if (counted !== null) return counted;
