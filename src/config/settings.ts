@@ -13,7 +13,11 @@ const isOnS3 = ({ CASK_BACKEND: backend }: Record<string, unknown>) => backend =
 
 /** Every environment variable of a node. Tests compare docs/settings.md with this table. */
 export const SETTINGS = {
-  CASK_PORT: v.httpPort({ default: "8080", example: "8081", desc: "Port for HTTP; 0 takes any free port" }),
+  CASK_PORT: v.httpPort({
+    default: "8080",
+    example: "8081",
+    desc: "The main port, for the console and the HTTP API; 0 takes any free port",
+  }),
   CASK_HOST: v.text({
     default: "0.0.0.0",
     shown: "all interfaces",
@@ -132,7 +136,7 @@ export const SETTINGS = {
   CASK_GOSSIP_PORT: v.portOrOff({
     default: "7946",
     example: "7947",
-    desc: "Port for gossip, UDP and TCP; 0 takes any free port; `off` for a node that stays alone",
+    desc: "The gossip port, UDP and TCP; 0 takes any free port; `off` for a node that stays alone",
   }),
   CASK_KEEP_FREE: v.bytes(0)({
     default: "1GiB",
@@ -297,7 +301,7 @@ export const SETTINGS = {
   CASK_S3_API_PORT: v.port(0)({
     shown: "off",
     example: "9000",
-    desc: "Port for the S3 API; 0 takes any free port",
+    desc: "The S3 port; 0 takes any free port",
   }),
   CASK_S3_API_HOST: v.text({ shown: "CASK_HOST", example: "10.0.0.1", desc: "Address on which the S3 API listens" }),
   CASK_S3_API_REGION: v.region({

@@ -26,13 +26,13 @@ export function withS3Answers(
     }
     if (!isFromS3Client(req)) return handler(req, res);
     measure(context, "other", req, res);
-    sendS3Error(context, req, res, invalidArgument(`this is the console's port. ${directionsTo(s3Port)}`));
+    sendS3Error(context, req, res, invalidArgument(`this is the main port. ${directionsTo(s3Port)}`));
   };
 }
 
 function directionsTo(s3Port: number | undefined): string {
   if (s3Port === undefined) return "Set CASK_S3_API_PORT to switch the S3 API on, and send S3 requests there";
-  return `Send S3 requests to the S3 API port${s3Port === 0 ? "" : `, which is ${s3Port} on the server`}`;
+  return `Send S3 requests to the S3 port${s3Port === 0 ? "" : `, which is ${s3Port} on the server`}`;
 }
 
 /** The routes of the main port ignore a signature, except for `GET /`, which is also ListBuckets. */

@@ -229,7 +229,7 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     });
   cask
     .command("retire <machine>")
-    .description("take a machine out of the cluster for good; name its host, console URL or id (admin)")
+    .description("take a machine out of the cluster for good; name its host, base URL or id (admin)")
     .option("--timeout <duration>", "stop waiting after this time, with exit code 1; the drain continues", "24h")
     .option("--force", "remove its dead nodes even if that could lose data, and drain it even if its data may not fit")
     .action(async (machine, options) => {

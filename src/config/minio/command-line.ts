@@ -4,8 +4,9 @@ import { cannotStart } from "./variables.ts";
 
 /** The flags that the help, the shell completion and the CLI reference show. */
 export const SERVER_FLAGS: Readonly<Record<string, string>> = {
-  "--address <[host]:port>": "the address of the S3 API (default :9000)",
-  "--console-address <[host]:port>": "the address of the console (default :9001; any free port if S3 is not at 9000)",
+  "--address <[host]:port>": "the address of the S3 port (default :9000)",
+  "--console-address <[host]:port>":
+    "the address of the main port, with the console (default :9001; any free port if S3 is not at 9000)",
   "-S, --certs-dir <folder>": "the folder with public.crt and private.key (default ~/.minio/certs)",
   "-q, --quiet": "log only warnings and errors",
   "--new-cluster": "create a new cluster even if some machines do not respond",

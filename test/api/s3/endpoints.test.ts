@@ -96,6 +96,6 @@ test.each(["GET localhost/", "PUT localhost/docs/a"])(
   "the main port sends the S3 request %s to the S3 port",
   async (line) => {
     const answer = await send(line, "", node.url);
-    expect(answer).toMatchObject({ status: 400, body: expect.stringMatching(/<Message>[^<]*S3 API port/) });
+    expect(answer).toMatchObject({ status: 400, body: expect.stringMatching(/<Message>[^<]*to the S3 port/) });
   },
 );

@@ -12,7 +12,7 @@ import { WaitingRoom } from "./waiting-room.ts";
 const ASK_EVERY_MS = 400;
 const LOG_EVERY_MS = 60_000;
 
-/** A node opens its gossip port before its HTTP port. After so many surveys, gossip alone must do. */
+/** A node opens its gossip port before its main port. After so many surveys, gossip alone must do. */
 const GOSSIP_ONLY_COUNT = 12;
 
 export interface ClusterSearch extends Services {
