@@ -6,7 +6,7 @@ import { SETTINGS } from "../src/config/settings.ts";
 import type { Setting } from "../src/config/validators.ts";
 import { ERROR_CODES } from "../src/core/errors.ts";
 import { DIFFERENCES } from "./support/differential/differences.ts";
-import { sourceFiles } from "./support/rules/source-files.ts";
+import { type SourceFile, sourceFiles } from "./support/rules/source-files.ts";
 
 /** Pages beside the code. */
 const pages = ["src/dht/storage", "src/dht/gossip", "src/model/metadata", "src/dht/repair", "test/support/sim"];
@@ -91,15 +91,17 @@ test("every link in the documents leads to an existing file", () => {
   expect(broken).toEqual([]);
 });
 
+function anchorsOf(page: string): string[] {
+  return rowsOf(readFileSync(page, "utf8"), /^#+ /).map((heading) =>
+    heading
+      .toLowerCase()
+      .replace(/^#+ /, "")
+      .replaceAll(/[^\w -]/g, "")
+      .replaceAll(" ", "-"),
+  );
+}
+
 test("every link to a section leads to an existing heading", () => {
-  const anchorsOf = (name: string) =>
-    rowsOf(readFileSync(name, "utf8"), /^#+ /).map((heading) =>
-      heading
-        .toLowerCase()
-        .replace(/^#+ /, "")
-        .replaceAll(/[^\w -]/g, "")
-        .replaceAll(" ", "-"),
-    );
   const broken = documents.flatMap((name) =>
     [...readFileSync(name, "utf8").matchAll(/\]\((?!https?:)([^)#]*)#([^)]+)\)/g)]
       .filter(([, file = "", anchor = ""]) => !anchorsOf(file ? join(dirname(name), file) : name).includes(anchor))
@@ -108,16 +110,37 @@ test("every link to a section leads to an existing heading", () => {
   expect(broken).toEqual([]);
 });
 
-test("every page that the source names exists", () => {
-  const named = sourceFiles("src").flatMap(({ text }) => text.match(/(?<!\/)docs\/[\w-]+\.md/g) ?? []);
-  expect(named.filter((page) => !existsSync(page))).toEqual([]);
+/** The files that send operators to the manual: the source with its messages, the alerts, and the examples of settings. */
+function filesWithReferences(): SourceFile[] {
+  const below = ["deploy", "env"].flatMap((folder) => readdirSync(folder, { recursive: true, withFileTypes: true }));
+  const others = below
+    .filter((entry) => entry.isFile() && !entry.name.endsWith(".md") && !entry.parentPath.includes("node_modules"))
+    .map((entry) => join(entry.parentPath, entry.name));
+  const paths = [...others, "docker-compose.yml", "Dockerfile"];
+  return [...sourceFiles("src"), ...paths.map((path) => ({ path, text: readFileSync(path, "utf8") }))];
+}
+
+const PAGE = String.raw`(?<![\w/])(?:docs|deploy)/[\w/-]+\.md`;
+
+/** Returns the references that `isBroken` reports, each with its file. Fails if the pattern finds none at all. */
+function brokenReferences(pattern: string, isBroken: (groups: string[]) => boolean): string[] {
+  const references = filesWithReferences().flatMap(({ path, text }) =>
+    [...text.matchAll(new RegExp(pattern, "g"))].map(([mention, ...groups]) => ({ path, mention, groups })),
+  );
+  expect(references).not.toEqual([]);
+  return references.filter(({ groups }) => isBroken(groups)).map(({ path, mention }) => `${path}: ${mention}`);
+}
+
+test("every page that a message, a comment or an alert names exists, with its anchor", () => {
+  const isBroken = ([page = "", anchor]: string[]) =>
+    !existsSync(page) || (anchor !== undefined && !anchorsOf(page).includes(anchor));
+  expect(brokenReferences(`(${PAGE})(?:#([\\w-]+))?`, isBroken)).toEqual([]);
 });
 
-test("every section that a message names is on the page that it names", () => {
-  const named = sourceFiles("src").flatMap(({ text }) => [...text.matchAll(/"([\w ]+)" in (docs\/[\w-]+\.md)/g)]);
-  const missing = named.filter(([, heading, page = ""]) => !readFileSync(page, "utf8").includes(`# ${heading}\n`));
-  expect(named).not.toEqual([]);
-  expect(missing.map(([mention]) => mention)).toEqual([]);
+test("every section that a message, a comment or an alert names is on the page that it names", () => {
+  const isBroken = ([heading, page = ""]: string[]) => !readFileSync(page, "utf8").includes(`# ${heading}\n`);
+  // In a string with double quotes, the quotes around the heading are escaped.
+  expect(brokenReferences(String.raw`"([A-Z][^"\\\n]*)\\?" in (${PAGE})`, isBroken)).toEqual([]);
 });
 
 test("the table of contents lists every page of the manual", () => {
