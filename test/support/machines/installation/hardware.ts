@@ -67,7 +67,7 @@ export async function retire(installation: Installation): Promise<void> {
   installation.writeLine();
   added.service.start();
   await installation.wait(added);
-  const command = installation.section("docs/troubleshooting.md#Retire a machine").command("cask retire");
+  const command = installation.section("docs/clusters.md#Retire a machine").command("cask retire");
   await added.type(command.replace("host3", old.name));
   await old.service.stop();
   installation.hosts = installation.hosts.filter((host) => host !== old);
