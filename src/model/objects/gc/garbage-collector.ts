@@ -12,6 +12,7 @@ import { Backups } from "./backups.ts";
 import { BanSweep } from "./ban-sweep.ts";
 import { DeletionSweep, type DeletionSweepOptions } from "./deletion-sweep.ts";
 import { PlaceSweep } from "./place-sweep.ts";
+import { latestDueMs, removalCutoff } from "./removal-cutoff.ts";
 
 /** An upload without progress for this time is abandoned. */
 const ABANDONED_AFTER_MS = DAY_MS;
@@ -29,6 +30,29 @@ const BATCH_COUNT = 200;
 
 /** The hashes of deleted blobs that an idle step forgets. With one each minute, that is 29 million a day. */
 const FORGOTTEN_MAX_COUNT = 20_000;
+
+/** Remembers which changes this node had a while ago, so that a peer which is merely a moment behind is not stuck. */
+class EarlierChanges {
+  private readonly metastore: GarbageCollectorOptions["metastore"];
+  private sampledMs = 0;
+  private latest: Vector = {};
+  private previous: Vector = {};
+
+  constructor(metastore: GarbageCollectorOptions["metastore"]) {
+    this.metastore = metastore;
+  }
+
+  /** Takes a sample if the last is STUCK_AFTER_MS old. Returns the one before the last, which is at least as old. */
+  sample(): Vector {
+    const nowMs = this.metastore.clock.wallMs();
+    if (Math.abs(nowMs - this.sampledMs) >= STUCK_AFTER_MS) {
+      this.previous = this.latest;
+      this.latest = this.metastore.table.versionVector();
+      this.sampledMs = nowMs;
+    }
+    return this.previous;
+  }
+}
 
 export interface GarbageCollectorHooks {
   /** Called after each step that leaves no purged data to remove. */
@@ -79,11 +103,11 @@ export class GarbageCollector {
   /** The time of the last step. */
   private lastMs = Number.POSITIVE_INFINITY;
   private hasCaughtUp = false;
-  /** The changes that this node had at a time, and those that it had at least STUCK_AFTER_MS earlier. */
-  private had = { atMs: 0, seen: {} as Vector, earlier: {} as Vector };
+  private readonly earlierChanges: EarlierChanges;
 
   constructor(options: GarbageCollectorOptions) {
     this.options = options;
+    this.earlierChanges = new EarlierChanges(options.metastore);
     const sweepOptions = { ...options, tryRemove: (key: Key) => this.tryRemove(key) };
     this.banSweep = new BanSweep(sweepOptions);
     this.deletionSweep = new DeletionSweep(sweepOptions);
@@ -224,25 +248,25 @@ export class GarbageCollector {
     return this.limited.buckets;
   }
 
-  private async removeBytes(nowMs: number, signal: AbortSignal, shortMs?: number): Promise<number> {
-    const { metastore, replicator, buckets } = this.options;
-    const keptMs = nowMs - Math.min(shortMs ?? this.options.keepMs, ...buckets.ownKeepMs().values());
-    const purgedMs = metastore.table.purgedMs(nowMs);
-    const hasNothingDue = !metastore.table.hasEnded(Math.max(keptMs, purgedMs));
+  /** `shortenedKeepMs` takes the place of CASK_FILES_KEEP of all nodes. Returns how many versions lost their data. */
+  private async removeBytes(nowMs: number, signal: AbortSignal, shortenedKeepMs?: number): Promise<number> {
+    const { metastore, replicator, buckets, keepMs } = this.options;
+    const lastPurgeMs = metastore.table.purgedMs(nowMs);
+    const knownPeriods = { defaultMs: shortenedKeepMs ?? keepMs, byBucket: buckets.ownKeepMs() };
+    const hasNothingDue = !metastore.table.hasEnded(latestDueMs(nowMs, knownPeriods, lastPurgeMs));
     // A removal raises the horizon, which all nodes follow. So this node must know each running backup and each keep
     // period, of which the longest counts. With nothing due, the horizon stays, so it need not ask: it then removes
     // only what an earlier horizon has released, and ended sidecars.
-    const mayRaise = hasNothingDue || (await this.havePeersAnswered());
-    const keepMs = shortMs ?? Math.max(this.options.keepMs, replicator.othersKeepMs);
-    const heldMs = new Backups(metastore).heldSinceMs();
-    const untilMs = (periodMs: number) => (mayRaise ? Math.min(nowMs - periodMs, heldMs) : 0);
-    const byBucket = new Map([...buckets.ownKeepMs()].map(([bucket, periodMs]) => [bucket, untilMs(periodMs)]));
-    const until = byBucket.size === 0 ? untilMs(keepMs) : { ms: untilMs(keepMs), byBucket };
+    const mayRaiseHorizon = hasNothingDue || (await this.havePeersAnswered());
+    // The peers' answers may have changed the periods, so they are read again.
+    const defaultMs = shortenedKeepMs ?? Math.max(keepMs, replicator.othersKeepMs);
+    const keep = { defaultMs, byBucket: buckets.ownKeepMs() };
+    const cutoff = removalCutoff({ nowMs, keep, heldSinceMs: new Backups(metastore).heldSinceMs(), mayRaiseHorizon });
     // A silent peer may have completed a multipart upload just before it saw the upload's end. The pull does not rule
     // that out. So the parts stay until every member has that end, which `mayReturn` in `metadata/store/gc.ts` reads
     // from this vector.
     const stable = metastore.table.hasOpenProposal() ? {} : replicator.stable();
-    const versions = await metastore.write("beginRemoval", until, BATCH_COUNT, purgedMs, stable);
+    const versions = await metastore.write("beginRemoval", cutoff, BATCH_COUNT, lastPurgeMs, stable);
     return this.finishRemoval(versions, signal);
   }
 
@@ -299,13 +323,11 @@ export class GarbageCollector {
    * limit.
    */
   isFirst(): boolean {
-    const { metastore, replicator, view } = this.options;
-    const nowMs = metastore.clock.wallMs();
-    if (Math.abs(nowMs - this.had.atMs) >= STUCK_AFTER_MS) {
-      this.had = { atMs: nowMs, seen: metastore.table.versionVector(), earlier: this.had.seen };
-    }
+    const { replicator, view } = this.options;
+    const changes = this.earlierChanges.sample();
     if (replicator.isLearner) return false;
-    return replicator.nodesWith(this.had.earlier).every(({ uuid, live }) => !live || uuid > view().self);
+    const keepingUp = replicator.nodesWith(changes).filter(({ live }) => live);
+    return keepingUp.every(({ uuid }) => uuid > view().self);
   }
 
   private reportClock(): void {
