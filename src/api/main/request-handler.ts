@@ -4,7 +4,6 @@ import { ANONYMOUS } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { HEADER, PATH } from "../../dht/peer/protocol.ts";
-import { endsWithFooter } from "../../dht/replica/footer.ts";
 import { closeOpened, type OpenedWhole } from "../../dht/replica/opened.ts";
 import { pageOfPurpose, redirect, sendLinkRefusal, sendRefusal } from "../console/routes.ts";
 import type { ServerOptions } from "../http/server/server.ts";
@@ -28,6 +27,7 @@ import { countUpload, measure } from "../serving/measure.ts";
 import { createApp } from "./app.ts";
 import { getBlob, putBlob } from "./blobs/blobs.ts";
 import { canonicalizeBlobPath } from "./blobs/go-paths.ts";
+import { mayServeAtOnce } from "./blobs/public-content.ts";
 import { admitByLink } from "./blobs/share.ts";
 import { fetchBatch, putBatch } from "./nodes/batches.ts";
 import { getLocal } from "./nodes/get-replica.ts";
@@ -212,13 +212,9 @@ function opensDashboardWithKey({ access }: BaseContext, req: IncomingMessage): b
   return req.method === "GET" && req.url === "/" && wantsPage(req) && key !== null && key.name !== ANONYMOUS;
 }
 
-/**
- * Returns the bytes that the fast path may send. For blobs that `getBlob` may refuse, null hands the request over to
- * it. Those are deleted blobs, and the blobs of objects, which end with a footer and are subject to their bucket's
- * access.
- */
-function servableBytes({ objects }: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
-  if (opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key)) return opened.bytes;
+/** Returns the bytes that the fast path may send. If `getBlob` may refuse them, null hands the request to it. */
+function servableBytes(context: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
+  if (opened && mayServeAtOnce(context, key, opened.bytes)) return opened.bytes;
   if (opened) closeOpened(opened);
   return null;
 }

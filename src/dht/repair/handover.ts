@@ -8,10 +8,10 @@ import { handoverBytesOf } from "../../core/space-policy.ts";
 import { accepts, type ClusterView, type ViewNode } from "../cluster/cluster-view.ts";
 import { spreadReplicas } from "../placement/failure-domains.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
-import { verifiedChunks } from "../replica/verify.ts";
 import type { WriteState } from "../replica/write-state.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { askForReplicas, type ReplicaStatuses } from "./ask-nodes.ts";
+import { ownChunks } from "./own-chunks.ts";
 import { lacks } from "./repair-plan.ts";
 import { keepersAmong, type Surplus, Trim, type TrimOptions } from "./trim.ts";
 
@@ -177,10 +177,10 @@ export class Handover {
     node: ViewNode,
     signal: AbortSignal,
   ): Promise<"stored" | "deleted" | "failed"> {
-    const { rate, log } = this.options;
+    const { localPeer, rate, log } = this.options;
     if (refusing.includes(node)) return "deleted";
     try {
-      await node.peer.put(key, { sizeBytes, read: () => this.read(key, signal) }, signal, "repair");
+      await node.peer.put(key, { sizeBytes, read: () => ownChunks(localPeer, key, signal) }, signal, "repair");
       await rate.take(sizeBytes, signal); // only now, because a refusal comes before most of the bytes
       return "stored";
     } catch (error) {
@@ -189,12 +189,6 @@ export class Handover {
       log.debug({ key, node: node.uuid, err: error }, `could not hand a replica over: ${messageOf(error)}`);
       return "failed";
     }
-  }
-
-  private async *read(key: Key, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    const body = await this.options.localPeer.get(key, undefined, signal);
-    if (!body) throw new Error("the local replica was deleted");
-    yield* verifiedChunks(body, key);
   }
 }
 

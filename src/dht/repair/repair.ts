@@ -10,6 +10,7 @@ import { isSmall, readVerified, verifiedChunks } from "../replica/verify.ts";
 import { askForReplicas, type ReplicaStatuses } from "./ask-nodes.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
 import type { LinkSharing } from "./link-sharing.ts";
+import { ownChunks } from "./own-chunks.ts";
 import type { Refusals } from "./refusals.ts";
 import { lacks, ownersOf, planFor, type RepairPlan, type RepairTarget } from "./repair-plan.ts";
 
@@ -212,7 +213,7 @@ export class Repair {
       return sourceOfBytes(bytes);
     }
     body.close();
-    return { sizeBytes: body.sizeBytes, read: () => streamed(key, own, signal) };
+    return { sizeBytes: body.sizeBytes, read: () => ownChunks(own, key, signal) };
   }
 
   private async fetch(key: Key, own: RepairTarget, holders: readonly ViewNode[], signal: AbortSignal): Promise<void> {
@@ -249,10 +250,4 @@ function mayNeedBulkyTransfer(statuses: ReplicaStatuses): boolean {
 
 function isLastReplica(statuses: ReplicaStatuses): boolean {
   return [...statuses.values()].filter(({ state }) => state === "present").length === 1;
-}
-
-async function* streamed(key: Key, own: Peer, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  const body = await own.get(key, undefined, signal);
-  if (!body) throw new Error("the local replica was deleted");
-  yield* verifiedChunks(body, key);
 }

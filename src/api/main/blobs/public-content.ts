@@ -8,12 +8,21 @@ import type { BlobContext } from "../../serving/context.ts";
 
 export const READING_BLOBS = { action: "cask:ReadBlob", bucket: null } as const;
 
+/**
+ * Whether a client that may read blobs gets these bytes without a further check. The blobs of objects end with a
+ * footer, and are subject to their bucket's access. For a blob that may have been deleted, `publicContent` must decide.
+ */
+export function mayServeAtOnce({ objects }: Pick<BlobContext, "objects">, key: Key, bytes: Buffer): boolean {
+  return !endsWithFooter(bytes) && !objects.deletedBlobs.mayHave(key);
+}
+
 /** Clients can't fetch blobs that belong to objects, or that were deleted by their hash. */
-export function publicContent({ get, objects }: BlobContext, key: Key, isRange: boolean): Content {
+export function publicContent(context: BlobContext, key: Key, isRange: boolean): Content {
+  const { get, objects } = context;
   return {
     getCached() {
       const opened = get.getCached(key);
-      return opened && !endsWithFooter(opened.bytes) && !objects.deletedBlobs.mayHave(key) ? opened : null;
+      return opened && mayServeAtOnce(context, key, opened.bytes) ? opened : null;
     },
     async open(signal) {
       await objects.deletedBlobs.assertAllowed(key);
