@@ -220,7 +220,7 @@ export function isLiveObject(row: MetadataRow | null): row is ObjectVersion & { 
 
 /** Whether a pending row is that of a multipart upload. After a failed completion, it has content already. */
 export function isMultipartUpload(row: MetadataRow): row is UnfinishedUpload | ObjectVersion {
-  return row.kind === "unfinishedUpload" || (row.kind === "object" && row.details.sha1 === "");
+  return row.kind === "unfinishedUpload" || (row.kind === "object" && isMultipartObject(row));
 }
 
 /** Returns the object lock of a version. A delete marker can't be locked. */
@@ -298,6 +298,11 @@ export function isExpired(object: Expiring, rule: Rule, nowMs: number): boolean 
 
 /** The bucket of Cockatiel's clients. */
 export const COCKATIEL_BUCKET = "cockatiel";
+
+/** A multipart object has no hash of its whole content, because no node has seen all of its bytes in order. */
+export function isMultipartObject({ details }: { readonly details: Pick<ObjectDetails, "sha1"> }): boolean {
+  return details.sha1 === "";
+}
 
 /** Identifies the content, without quotes. */
 export function etagOf({ details }: { readonly details: Pick<ObjectDetails, "etag" | "sha1"> }): string {

@@ -5,7 +5,13 @@ import { rowFingerprintOf } from "../../dht/replica/fingerprints.ts";
 import { encodeFooter } from "../../dht/replica/footer.ts";
 import { chunksOf, closeOpened } from "../../dht/replica/opened.ts";
 import { needsKey } from "../encryption/hashes.ts";
-import { etagOf, isLiveObject, type ObjectPart, type ObjectVersion } from "../metadata/object-version.ts";
+import {
+  etagOf,
+  isLiveObject,
+  isMultipartObject,
+  type ObjectPart,
+  type ObjectVersion,
+} from "../metadata/object-version.ts";
 import type { Content } from "../metadata/store/format/details-updates.ts";
 import { ID_TIME_CHARS, idAt } from "../metadata/store/order.ts";
 import { allPages } from "../metadata/store/steps.ts";
@@ -56,25 +62,28 @@ export class Reencryption {
 
   /** Returns false if the version has this key or a customer-provided one, or has ended. */
   async reencrypt(listed: ObjectVersion, keyId: string, signal: AbortSignal): Promise<boolean> {
-    const { metastore, sidecars } = this.options;
-    const due = () => {
-      const version = metastore.table.version(listed.id);
-      return isLiveObject(version) && needsKey(version, keyId) ? version : null;
-    };
-    let version = needsKey(listed, keyId) && due();
-    for (let attempt = 1; version; attempt++) {
+    let version = needsKey(listed, keyId) ? this.storedIfDue(listed.id, keyId) : null;
+    for (let attempt = 1; version !== null; attempt++) {
       const source = version;
       try {
         await this.rewrite(source, { keyId, signal, read: (part) => this.plaintextOf(source, part, signal) });
         return true;
       } catch (error) {
-        version = due();
-        if (hasCode(error, "TOO_FEW_COPIES") || (version && (signal.aborted || attempt === ATTEMPTS_MAX_COUNT)))
-          throw error;
+        version = this.storedIfDue(listed.id, keyId);
+        if (hasCode(error, "TOO_FEW_COPIES")) throw error;
+        // Other failures don't matter if the version has ended meanwhile, or another run has given it this key.
+        const mayRetry = !signal.aborted && attempt < ATTEMPTS_MAX_COUNT;
+        if (version !== null && !mayRetry) throw error;
       }
     }
-    await sidecars?.add(listed); // an earlier run may have been interrupted before this step
+    await this.options.sidecars?.add(listed); // an earlier run may have been interrupted before this step
     return false;
+  }
+
+  /** Returns the row as it is now, or null if it has ended or does not need this key. */
+  private storedIfDue(id: string, keyId: string): ObjectVersion | null {
+    const version = this.options.metastore.table.version(id);
+    return isLiveObject(version) && needsKey(version, keyId) ? version : null;
   }
 
   /** `version`: the row as it is stored. Rejects with PRECONDITION_FAILED if it has ended or got other blobs since. */
@@ -122,7 +131,7 @@ export class Reencryption {
     const stored: { details: Content }[] = [];
     for (const part of plain.details.parts) {
       const content = await this.storePart(plain, part, how, pendingIds);
-      if (version.details.sha1 !== "") return { ...content, rewrite };
+      if (!isMultipartObject(version)) return { ...content, rewrite }; // its only part is all of its content
       stored.push({ details: content });
     }
     const { parts, checksums } = plain.details;
@@ -140,13 +149,13 @@ export class Reencryption {
     const { metastore, replicator, keyring, put, random } = this.options;
     const { sizeBytes } = former;
     const { sha1: plainSha1, checksums } = plain.details;
-    const complete = async () =>
-      plainSha1 === "" ? undefined : { etag: etagOf(plain), ...(checksums && { checksums }) };
+    const isWhole = !isMultipartObject(plain);
+    const complete = async () => (isWhole ? { etag: etagOf(plain), ...(checksums && { checksums }) } : undefined);
     const body = { chunks: how.read(former), sizeBytes, expected: undefined, complete, isOfAnySize: true };
     const received = await receiveEncrypted(put, body, keyring.master(how.keyId), random);
     try {
       const { sha1, sentSha1, encryption } = received;
-      if (received.sizeBytes !== sizeBytes || (plainSha1 !== "" && sentSha1 !== plainSha1)) {
+      if (received.sizeBytes !== sizeBytes || (isWhole && sentSha1 !== plainSha1)) {
         throw new CaskError("KEY_MISMATCH", "the data does not match the hash of the version");
       }
       const footer = encodeFooter({ ...footerFieldsOf(plain), sha1, sizeBytes, encryption });

@@ -70,6 +70,18 @@ export interface RoundStart {
  * A *voter* confirms changes, and a *learner* only copies them. A voter is a *candidate* until it is listed as a
  * *member*, of which quorums are counted. In a *full round*, this node fetches all changes from every other voter that
  * is left. `Rounds` makes one at a time.
+ *
+ * Five lists name nodes. The first two have the nodes of the cluster view, and the others have saved UUIDs:
+ *
+ * | List | Has | This node | Removed nodes | Is for |
+ * | --- | --- | --- | --- | --- |
+ * | `everyone` | members, candidates and learners | no | no | what all copies of the metadata must get |
+ * | `nodes` | members and candidates | no | no | whom a round or a barrier asks |
+ * | `others` | members | no | until a full round | whose silence counts against a quorum |
+ * | `voters` | members | if it is one | until a full round | telling health of whom a quorum is counted |
+ * | `learners` | nodes with a learner's seat | if it is one | no | who must have an end before its row is purged |
+ *
+ * A member that has resigned is a learner at once, but also stays in `nodes`, `others` and `voters` until a full round.
  */
 export class Members {
   /** Distinguishes this start of the node from all others. */

@@ -18,9 +18,16 @@ export async function pendingResignation(options: FreshnessOptions): Promise<str
     return members.isLearner && !members.isDroppedIn(header, view().self) ? "still counts this node" : null;
   };
   const blocking = members.nodes.filter(obstacleAt);
-  const successors = members.nodes.filter(
-    (node) => !blocking.includes(node) && !node.draining && exchange.link(node.uuid).answer?.isComplete,
-  );
-  if (members.isLearner && successors.length >= members.quorum && !blocking.some(({ live }) => live)) return null;
+  const canTakeOver = (node: ViewNode) =>
+    !blocking.includes(node) && !node.draining && exchange.link(node.uuid).answer?.isComplete;
+
+  // As long as this node votes, the others count it in their quorums, however much metadata they have.
+  const hasResigned = members.isLearner;
+  // Each acknowledged change must be on a quorum without this node, and without others that are about to leave.
+  const hasQuorumOfSuccessors = members.nodes.filter(canTakeOver).length >= members.quorum;
+  // A voter that is down need not hold up the drain: after its return, it learns from a complete voter that this node
+  // no longer counts. One that runs may be counting on this node right now.
+  const onlyDownVotersBlock = !blocking.some(({ live }) => live);
+  if (hasResigned && hasQuorumOfSuccessors && onlyDownVotersBlock) return null;
   return blocking.map((node) => `${node.baseUrl} (${obstacleAt(node)})`).join(", ") || "other nodes to take over";
 }

@@ -197,8 +197,8 @@ export class Rounds {
    * Whether a round can do without a former voter that has stopped.
    *
    * A voter that resigns may hold changes that it has confirmed, so each of the others counts it until it has answered
-   * one more round. But its drain does not wait for a node that is down (`pendingResignation`), and afterwards it may be
-   * switched off for good. The node that was down would then never make a full round again, and no other voter could
+   * one more round. But its drain does not wait for a node that is down (`pendingResignation`), and afterwards it may
+   * be switched off for good. The node that was down would then never make a full round again, and no other voter could
    * resign.
    *
    * That node gets the same changes from a successor instead. A complete voter has stopped counting the former one only

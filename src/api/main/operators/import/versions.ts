@@ -79,6 +79,15 @@ export function putMarker({ objects }: OperatorContext, { bucket, name, version 
   return restoreMarker({ bucket, name }, versionIn(version), objects, objects.importedVersions.placer());
 }
 
+/**
+ * Stores one version with the id and the position that it has in the source.
+ *
+ * - `proof` is a digest of the content, from the source's ETag or checksum. Bytes that differ from it are rejected.
+ * - `cover` is the delete marker that hides this version in the source. It is stored first, so that a deleted object
+ *   never becomes visible in cask.
+ * - The *placer* reserves the id and publishes the version, unless that would undo what a client has done in cask. Once
+ *   clients have changed the bucket, it needs `access`, the digest of the bucket's access settings in the source.
+ */
 export function putObject(
   { objects, multipart }: OperatorContext,
   { file, version, isMultipart, isEncrypted, proof, cover, access }: RequestOf<"putObject">,
@@ -86,7 +95,8 @@ export function putObject(
   signal: AbortSignal,
 ): Promise<void> {
   const object = { ...fileIn(file), sha1: isMultipart ? "" : undefined };
-  const tested = withChecksumTest(object.checksums, proof, provenBy(proof, body));
+  const provenBody = provenBy(proof, body);
+  const tested = withChecksumTest(object.checksums, proof, provenBody);
   return restoreVersion(object, versionIn(version), tested.body, {
     objects,
     multipart,
