@@ -27,6 +27,7 @@ import { MachineLayout } from "./layout/machine-layout.ts";
 import type { Layout } from "./layout/record.ts";
 import { MinioVolumes } from "./minio-volumes.ts";
 import { nameFrom, planAddresses, replicationDefaults } from "./server-plan.ts";
+import { sharedDiskWarnings } from "./shared-disks.ts";
 
 export interface LaunchServices extends Network {
   readonly random: Random;
@@ -71,7 +72,7 @@ interface InspectedMachine extends LaunchServices {
   readonly nodes: readonly Environment[];
   /** See `chooseSecrets`. */
   readonly isDistributedLine: boolean;
-  /** The console URLs of the other hosts in a distributed command line. */
+  /** The URLs of the main ports of the other hosts in a distributed command line. */
   readonly otherHostUrls: readonly string[];
 }
 
@@ -92,6 +93,7 @@ export async function openMachine(
     const mustCopy = await volumes.begin(inspected.layout.drives, inspected.config, { isInPod });
     if (mustCopy) await inspected.layout.inspect(); // an outdated copy may have been discarded
     const machine = await enroll(inspected);
+    for (const warning of diskWarnings(inspected)) services.log.warn({}, warning);
     if (mustCopy) await machine.prepare(0).then((only) => volumes.copy(only.args, only.env));
     return machine;
   } finally {
@@ -127,6 +129,7 @@ export async function previewMachine(
     warnings: [
       ...resolved.warnings,
       ...verdicts.flatMap(({ problem }) => problem ?? []),
+      ...diskWarnings(inspected),
       ...takeovers,
       ...shareWarnings(resolved.config.CASK_STATE_DIR),
     ],
@@ -152,6 +155,11 @@ async function inspect(args: readonly string[], env: Environment, services: Laun
     isDistributedLine: ownPart !== null,
     otherHostUrls: ownPart?.otherUrls ?? [],
   };
+}
+
+/** A drive with a problem may be an empty mount point, which says nothing about its disk. */
+function diskWarnings({ layout }: InspectedMachine): string[] {
+  return sharedDiskWarnings(layout.drives.filter(({ problem }) => !problem).map(({ folder }) => folder));
 }
 
 function assertAnyUsable(verdicts: readonly DriveVerdict[]): void {
