@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { STATUS_OF_CODE } from "../src/api/http/transfer/responses.ts";
 import { SETTINGS } from "../src/config/settings.ts";
@@ -9,7 +9,7 @@ import { DIFFERENCES } from "./support/differential/differences.ts";
 import { sourceFiles } from "./support/rules/source-files.ts";
 
 /** Pages beside the code. */
-const pages = ["src/dht/storage", "src/dht/gossip", "src/model/metadata", "src/dht/repair", "test/support/sim"];
+const pages = [...globSync("src/**/README.md").map((page) => dirname(page)), "test/support/sim"];
 const documents = [
   ...["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md", "deploy/README.md"],
   ...[
@@ -152,6 +152,11 @@ test("docs/metrics.md has one row for each metric, and no others", () => {
   const names = metricNames();
   const rows = rowsOf(readFileSync("docs/metrics.md", "utf8"), /^\| `cask_/).map((row) => row.split("`")[1]);
   expect(rows.sort()).toEqual([...names].map((name) => name.slice(1, -1)).sort());
+});
+
+test("each folder at the top of src/ has a page", () => {
+  const folders = readdirSync("src", { withFileTypes: true }).filter((entry) => entry.isDirectory());
+  expect(folders.map(({ name }) => `src/${name}`).filter((folder) => !pages.includes(folder))).toEqual([]);
 });
 
 test.each(pages)("the page in %s names only files that exist", (folder) => {

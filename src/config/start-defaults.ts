@@ -24,5 +24,5 @@ export const START_DEFAULTS = {
   serverCluster: { CASK_WRITE_QUORUM: "2", CASK_NAMES_QUORUM: "majority" },
 } as const;
 
-/** The ports of a machine's first node. `cask server` has MinIO's console port in place of 8080. */
+/** The ports of a machine's first node. The main port of `cask server` is MinIO's 9001, in place of 8080. */
 export const FIRST_PORTS = { CASK_PORT: 8080, CASK_S3_API_PORT: 9000, CASK_GOSSIP_PORT: 7946 } as const;

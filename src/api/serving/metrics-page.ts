@@ -8,7 +8,7 @@ const READING_METRICS = { action: "cask:ReadMetrics", bucket: null } as const;
 const SERIES_BY_MEMBER = /^\w+\{.*\bmember=".*\n/gm;
 
 /**
- * Serves Prometheus metrics. On a machine with several drives, `machineAddress` gives its console port and the metrics
+ * Serves Prometheus metrics. On a machine with several drives, `machineAddress` gives its main port and the metrics
  * of all its nodes.
  */
 export function metricsHandler(

@@ -7,7 +7,7 @@ export const USUAL_NODE = "http://127.0.0.1:8080";
 export function withServerHint(error: unknown): string {
   const message = messageOf(error);
   if (!isUsualNodeSilent(error)) return message;
-  return `${message}. \`cask server\` listens on its console port: set CASK_URL=http://127.0.0.1:9001, or use --node`;
+  return `${message}. \`cask server\` has its main port at 9001 by default: set CASK_URL=http://127.0.0.1:9001, or use --node`;
 }
 
 function isUsualNodeSilent(error: unknown): boolean {

@@ -78,7 +78,7 @@ export async function ownPartOf(given: ServerCommand, network: Network): Promise
   }
   const listensAt = env["CASK_HOST"]?.trim() || (pages.host ?? (settingOf(line, "CASK_S3_API_HOST") as string));
   if (line.minio.isOff("MINIO_BROWSER")) {
-    network.log.warn({}, "MINIO_BROWSER is off, but the console port stays open, because the other machines need it");
+    network.log.warn({}, "MINIO_BROWSER is off, but the main port stays open, because the other machines need it");
   }
   const derived = withDefaults(env, {
     CASK_S3_API_HOST: settingOf(line, "CASK_S3_API_HOST"),
@@ -220,7 +220,7 @@ async function lookForSelf(
 function refuseLoopback({ env, pages }: ServerCommand, { name }: Host, [address = ""]: readonly string[]): void {
   const listensAt = env["CASK_HOST"]?.trim() || pages.host || "::";
   if (isLoopback(listensAt))
-    throw cannotStart("the other machines need the console port: don't bind it to a loopback address");
+    throw cannotStart("the other machines need the main port (--console-address): don't bind it to a loopback address");
   if (!isLoopback(address) || ![...ALL_INTERFACES, name].includes(listensAt) || isSet(env, "CASK_GOSSIP_ADVERTISE"))
     return;
   throw cannotStart(

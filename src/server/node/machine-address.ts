@@ -23,7 +23,7 @@ export interface MachineAddressOptions {
 }
 
 /**
- * The console address of a machine with several drives, as one of its nodes sees it. It is also the address of the
+ * The main port of a machine with several drives, as one of its nodes sees it. It is also the port of the
  * first drive's node. While that drive fails or catches up, another node stands in: it serves clients, and forwards the
  * rest.
  */

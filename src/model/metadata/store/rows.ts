@@ -99,7 +99,7 @@ interface EndOptions {
   readonly ending?: Ending;
 }
 
-/** The only way to end a row. Returns false if it is missing, has ended, or is protected. */
+/** The only way for this node to end a row itself. Returns false if it is missing, has ended, or is protected. */
 export function end(
   db: SqliteFile,
   id: string,
