@@ -1,5 +1,5 @@
 #!/bin/sh
-# The steps of `npm test`, or with an argument those of `npm run test:slow`, `test:blobs` or `test:watch`.
+# The steps of `npm test`, or with an argument those of `npm run test:slow`, `test:nightly`, `test:blobs` or `test:watch`.
 # The first one that fails ends the run.
 # Clusters of real processes come last, so that the other tests do not make them miss their timeouts.
 set -euf
@@ -43,16 +43,28 @@ if [ "${1-}" = blobs ]; then
     -- 'test/(core|dht)/'
 fi
 
+# slow_tests PATTERN OPTIONS...: runs the slow files whose names match, first those without clusters of real processes.
+slow_tests() {
+  pattern=$1
+  shift
+  node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers "$@" --testPathIgnorePatterns=test/e2e -- "$pattern"
+  # Many of these wait for timers of real nodes.
+  jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts "$@" -- "test/e2e/.*$pattern"
+}
+
+nightly='[.]nightly[.]slow[.]'
+
+# A second argument such as 1/3 selects a shard.
 if [ "${1-}" = slow ]; then
-  nightly='--testPathIgnorePatterns=[.]nightly[.]slow[.]'
-  [ "${LONG_RUN-}" != 1 ] || nightly=''
-  node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers $nightly --testPathIgnorePatterns=test/e2e -- "$slow"
+  slow_tests "$slow" --testPathIgnorePatterns="$nightly" --shard="${2:-1/1}"
+  exit
+fi
+
+if [ "${1-}" = nightly ]; then
   # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
   paced='test/e2e/(node/rolling-restart|placement/placement)[.]nightly[.]'
-  [ "${LONG_RUN-}" != 1 ] || jest --runInBand -- "$paced"
-  # Many of these wait for timers of real nodes.
-  exec jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts $nightly \
-    --testPathIgnorePatterns="$paced" -- "test/e2e/.*$slow"
+  slow_tests "$nightly" --testPathIgnorePatterns="$paced"
+  exec jest --runInBand -- "$paced"
 fi
 
 # Tests with real processes start the output of the build. CI has made it already, and has checked all types.

@@ -27,6 +27,15 @@ describe("the rules detect", () => {
     expect(check("src/core/a.ts", text)).toHaveLength(1);
   });
 
+  test.each([
+    'nightly(test)("a", () => undefined);',
+    "test.each(firstOrAll(1, [1, 2]));",
+    'const count = process.env["LONG_RUN"] ? 9 : 1;',
+    'const count = process.env["CI"] ? 1 : 9;',
+  ])("a test that asks which run it is in: %s", (text) => {
+    expect(check("test/a.slow.test.ts", text)).toEqual([expect.stringContaining("only the file name decides")]);
+  });
+
   test("nothing in comments, or where it is allowed", () => {
     expect(check("src/core/a.ts", "// Date.now() would jump\n/* process.env */")).toEqual([]);
     expect(check("src/core/async/clock.ts", "const now = Date.now();")).toEqual([]);

@@ -12,13 +12,18 @@ concurrency:
   cancel-in-progress: true
 jobs:
   checks:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [quick, slow 1/3, slow 2/3, slow 3/3]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: ./.github/actions/as-root
-        with: { command: .ci/run }
+        with:
+          command: .ci/run ${{ matrix.part }}
   macos:
     runs-on: macos-15
     timeout-minutes: 20

@@ -3,38 +3,19 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { brotliDecompressSync } from "node:zlib";
-import { untilSaved } from "../support/backup/offsite.ts";
+import { BACKUP_PASSWORD, observe, startImportSource } from "../support/compatibility/released-data.ts";
 import {
-  BACKUP_PASSWORD,
-  observe,
-  type ReleasedData,
-  startImportSource,
-} from "../support/compatibility/released-data.ts";
-import { fixtureOf, RELEASES } from "../support/compatibility/releases.ts";
+  dataOf,
+  folders,
+  testContinuedBackup,
+  unpacked,
+  useReleasedData,
+} from "../support/compatibility/released-fixtures.ts";
+import { RELEASES } from "../support/compatibility/releases.ts";
 import { importFully } from "../support/import/command.ts";
-import { firstOrAll } from "../support/long-run.ts";
-import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
-import { type PackedFolder, unpackFolder } from "../support/storage/packed-folder.ts";
-import { allEncrypted } from "../support/takeover/sample.ts";
 import { CASK, Server } from "../support/takeover/server.ts";
 
-const folders = new TemporaryFolders();
-
-afterEach(async () => {
-  await Server.stopAll();
-  await folders.removeAll();
-});
-
-function dataOf(release: string): ReleasedData {
-  return JSON.parse(brotliDecompressSync(readFileSync(fixtureOf(release, "data.json.br"))).toString());
-}
-
-async function unpacked(packed: PackedFolder): Promise<string> {
-  const folder = await folders.make();
-  unpackFolder(packed, folder);
-  return folder;
-}
+useReleasedData();
 
 function readState(drive: string, file: string): string {
   return readFileSync(join(drive, ".cask", file), "utf8");
@@ -82,28 +63,7 @@ test("the drive of 0.9.0 keeps its private heir, its deleted bucket and the prog
   expect(JSON.parse(readState(drive, "scrub.json")).passes).toBeGreaterThanOrEqual(passes);
 });
 
-test.each(firstOrAll(1, ["encrypted", "plain"]))(
-  "the %s backup of 0.9.0 is continued by the server that made it",
-  async (kind) => {
-    const { drive, env, backup, encryptedBackup } = dataOf("0.9.0");
-    const target = await unpacked(kind === "plain" ? backup : encryptedBackup!.target);
-    const password = kind === "plain" ? {} : { CASK_BACKUP_PASSWORD: BACKUP_PASSWORD };
-    const server = await Server.start(CASK, await unpacked(drive), {
-      ...env,
-      ...password,
-      CASK_BACKUP: `${target} every=1s`,
-    });
-    await server.send("PUT /native/later", "after the upgrade");
-    await untilSaved(server);
-    const observed = await observe(server);
-    await server.stop();
-
-    const replacement = await Server.start(CASK, await folders.make(), env);
-    Object.assign(replacement.cliVariables, password);
-    await replacement.cask("restore", target, "--keys");
-    expect(await observe(replacement)).toEqual(allEncrypted(observed));
-  },
-);
+testContinuedBackup("encrypted");
 
 describe.each(RELEASES)("release %s", (release) => {
   const data = dataOf(release);

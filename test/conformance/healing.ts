@@ -1,7 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { type Key, keyOfBytes } from "../../src/core/key.ts";
 import { PUT_HEDGE_MS } from "../../src/dht/blobs/replicate.ts";
-import { firstOrAll } from "../support/long-run.ts";
 import { whilePaused } from "../support/processes/paused-workers.ts";
 import { fetchFile, type NodeProcess, type ProcessCluster, post, until } from "../support/processes/processes.ts";
 import { DAMAGES_OF_REPLICAS, type Damage } from "../support/storage/damages.ts";
@@ -43,50 +42,58 @@ export async function storeRandom(cluster: ProcessCluster, size: number): Promis
   throw new Error(`${UPLOAD_ATTEMPTS_COUNT} uploads in a row took more than ${PUT_HEDGE_MS} ms`);
 }
 
-/** Tests that a cluster of real nodes repairs damaged replicas, whatever backend it uses. */
-export function healsDamage(made: () => HealingCluster): void {
+function stepsOn(made: () => HealingCluster) {
   const holders = (key: Key) => holdersOf(made(), key);
   const store = (size: number) => storeRandom(made().cluster, size);
   const damageAt = (node: NodeProcess, key: Key, damage: Damage | undefined, other = key) =>
     damage?.(made().copyOf(node, key), made().copyOf(node, other));
+  return { holders, store, damageAt };
+}
 
-  test.each(firstOrAll(1, [2, 1]))(
-    "the scrub repairs every kind of damage on %i of three replicas, and moves corrupt ones to quarantine",
-    async (times) => {
-      const damaged: Array<{ kind: string; key: Key; nodes: NodeProcess[]; vanished: boolean }> = [];
-      for (const [kind, damage] of Object.entries(DAMAGES_OF_REPLICAS)) {
-        for (const size of [700, 1_500_000]) {
-          const key = await store(size);
-          const other = await store(size);
-          const nodes = rotated(await holders(key), damaged.length).slice(0, times);
-          for (const node of nodes) {
-            const hasOther = await isWhole(made().copyOf(node, other), other);
-            await damageAt(node, key, damage, hasOther ? other : key);
-          }
-          damaged.push({ kind, key, nodes, vanished: kind === "removed" || kind.startsWith("swapped") });
+/** `healsDamage` includes this test for two damaged replicas. */
+export function scrubHealsDamage(made: () => HealingCluster, damagedCount: number): void {
+  const { holders, store, damageAt } = stepsOn(made);
+
+  test(`the scrub repairs every kind of damage on ${damagedCount} of three replicas, and moves corrupt ones to quarantine`, async () => {
+    const damaged: Array<{ kind: string; key: Key; nodes: NodeProcess[]; vanished: boolean }> = [];
+    for (const [kind, damage] of Object.entries(DAMAGES_OF_REPLICAS)) {
+      for (const size of [700, 1_500_000]) {
+        const key = await store(size);
+        const other = await store(size);
+        const nodes = rotated(await holders(key), damaged.length).slice(0, damagedCount);
+        for (const node of nodes) {
+          const hasOther = await isWhole(made().copyOf(node, other), other);
+          await damageAt(node, key, damage, hasOther ? other : key);
         }
+        damaged.push({ kind, key, nodes, vanished: kind === "removed" || kind.startsWith("swapped") });
       }
-      const lacking = async () => {
-        const found = await Promise.all(damaged.map(({ key }) => holders(key)));
-        return damaged.filter((_, i) => found[i]?.length !== COPIES);
-      };
-      await until(
-        "all blobs have three intact replicas again",
-        async () => (await lacking()).length === 0,
-        HEAL_MS,
-      ).catch(async (late: Error) => {
-        const names = (await lacking()).map(
-          ({ kind, key, nodes }) => `${kind} ${key} at ${nodes.map(({ name }) => name)}`,
-        );
-        throw new Error(`${late.message}; still under-replicated: ${names.join("; ")}`);
-      });
-      for (const { key, nodes, vanished } of damaged) {
-        if (!vanished) for (const node of nodes) expect(await made().isQuarantined(node, key)).toBe(true);
-      }
-      await expectNoGarbage(made());
-    },
-    120_000,
-  );
+    }
+    const lacking = async () => {
+      const found = await Promise.all(damaged.map(({ key }) => holders(key)));
+      return damaged.filter((_, i) => found[i]?.length !== COPIES);
+    };
+    await until(
+      "all blobs have three intact replicas again",
+      async () => (await lacking()).length === 0,
+      HEAL_MS,
+    ).catch(async (late: Error) => {
+      const names = (await lacking()).map(
+        ({ kind, key, nodes }) => `${kind} ${key} at ${nodes.map(({ name }) => name)}`,
+      );
+      throw new Error(`${late.message}; still under-replicated: ${names.join("; ")}`);
+    });
+    for (const { key, nodes, vanished } of damaged) {
+      if (!vanished) for (const node of nodes) expect(await made().isQuarantined(node, key)).toBe(true);
+    }
+    await expectNoGarbage(made());
+  }, 120_000);
+}
+
+/** Tests that a cluster of real nodes repairs damaged replicas, whatever backend it uses. */
+export function healsDamage(made: () => HealingCluster): void {
+  const { holders, store, damageAt } = stepsOn(made);
+
+  scrubHealsDamage(made, 2);
 
   test.each(["flipped in the middle", "cut"])(
     "a replica that was %s is repaired within 10 s after a GET",

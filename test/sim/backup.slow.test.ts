@@ -1,4 +1,3 @@
-import { firstOrAll } from "../support/long-run.ts";
 import { runRecovery } from "../support/sim/backup/recovery/run-recovery.ts";
 import { runBackup } from "../support/sim/backup/run-backup.ts";
 
@@ -12,7 +11,7 @@ test("the continuous backup equals a fresh snapshot and keeps its promise throug
 }, 300_000);
 
 // Seed 4 has three nodes. `npm run campaign backup-recovery` runs more.
-test.each(firstOrAll(2, [1, 4, 2, 3, 5, 6]))(
+test.each([1, 4])(
   "each restore after an attack keeps its three rules: seed %i",
   async (seed) => {
     expect((await runRecovery(seed)).problem).toBeNull();

@@ -1,4 +1,3 @@
-import { firstOrAll } from "../support/long-run.ts";
 import { runCapacity } from "../support/sim/capacity/run-capacity.ts";
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
@@ -6,7 +5,7 @@ Error.stackTraceLimit = 0; // thousands of errors are expected
 // `npm run campaign capacity` runs more, and requires all events.
 test("nearly full clusters keep their data, resume uploads and come to rest", async () => {
   const happened: string[] = [];
-  for (const seed of firstOrAll(3, [1, 2, 35, 13, 14])) {
+  for (const seed of [1, 2, 35]) {
     const { problem, events } = await runCapacity(seed);
     expect({ seed, problem }).toEqual({ seed, problem: null });
     happened.push(...events.keys());

@@ -1,4 +1,3 @@
-import { firstOrAll } from "../support/long-run.ts";
 import { runCleanUp } from "../support/sim/clean-up/run-clean-up.ts";
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
@@ -6,7 +5,7 @@ Error.stackTraceLimit = 0; // thousands of errors are expected
 // `npm run campaign clean-up` runs more, and requires all events.
 test("a clean-up deletes no protected blob, and no collected one comes back", async () => {
   const happened: string[] = [];
-  for (const seed of firstOrAll(2, [3, 4, 1, 2, 5, 6])) {
+  for (const seed of [3, 4]) {
     const { problem, events } = await runCleanUp(seed);
     expect({ seed, problem }).toEqual({ seed, problem: null });
     happened.push(...events.keys());

@@ -1,30 +1,17 @@
 import { keyOfBytes } from "../../src/core/key.ts";
-import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
 import type { FileSystem } from "../../src/dht/storage/fs/file-system.ts";
 import { Inventory } from "../../src/dht/storage/inventory.ts";
 import { backendConformance } from "../conformance/backend.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { unwired } from "../support/fakes/unwired.ts";
-import { firstOrAll } from "../support/long-run.ts";
+import { simDiskConformance } from "../support/sim/disk-conformance.ts";
 import { withoutSyncs } from "../support/sim/left-out-syncs.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { simError } from "../support/sim/sim-errors.ts";
-import { openSimRoot, SIM_LAYOUT, SIM_ROOT } from "../support/sim/sim-root.ts";
-import { openTiers } from "../support/storage/real-tiers.ts";
+import { openSimRoot, SIM_LAYOUT } from "../support/sim/sim-root.ts";
 import { bytesOf, fetchBlob, storeBlob } from "../support/storage/store-blob.ts";
 
-for (const [name, budget] of firstOrAll(1, [
-  ["disk, simulated", undefined],
-  ["disk, simulated, without memory for staged writes", new ByteBudget(0)],
-] as const)) {
-  backendConformance(name, async () => {
-    const disk = new SimDisk();
-    const { files, takeLock } = disk.start();
-    const options = { random: new SeededRandom(1), onNotice: () => undefined, files, takeLock };
-    const backend = await openTiers(SIM_ROOT, "files", budget ? { ...options, stageBudget: budget } : options);
-    return { backend, damage: async (key, bytes) => disk.put(SIM_LAYOUT.blob(key), bytes) };
-  });
-}
+simDiskConformance("disk, simulated");
 
 backendConformance("inventory over disk, simulated", async () => {
   const disk = new SimDisk();

@@ -1,10 +1,9 @@
-import { IS_LONG_RUN } from "../support/long-run.ts";
 import { KILL_POINTS, killAt } from "../support/sim/kill-points.ts";
 
 const AFTER_EACH_STEP = KILL_POINTS.filter((point) => point.startsWith("after "));
 
 // `npm run campaign kill-points` tries each point twenty times.
-test.each(IS_LONG_RUN ? KILL_POINTS : AFTER_EACH_STEP)(
+test.each(AFTER_EACH_STEP)(
   "repair completes after a node was killed %s",
   async (point) => {
     const result = await killAt(point, 1);

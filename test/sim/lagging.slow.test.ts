@@ -1,9 +1,7 @@
-import { firstOrAll } from "../support/long-run.ts";
 import type { Event } from "../support/sim/lagging/events.ts";
 import { runLagging } from "../support/sim/lagging/run-lagging.ts";
 
 const RUNS: { situation: string; seed: number; expected: Event[] }[] = [
-  { situation: "without a fault", seed: 1, expected: ["download during a batch delete"] },
   {
     situation: "with a slow peer",
     seed: 8,
@@ -13,7 +11,7 @@ const RUNS: { situation: string; seed: number; expected: Event[] }[] = [
 ];
 
 // `npm run campaign lagging` runs more.
-test.each(firstOrAll(2, RUNS.toReversed()))(
+test.each(RUNS)(
   "a cluster $situation answers as a single node does",
   async ({ seed, expected }) => {
     const { problem, events } = await runLagging(seed);

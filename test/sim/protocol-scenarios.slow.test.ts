@@ -1,4 +1,3 @@
-import { firstOrAll } from "../support/long-run.ts";
 import { runWithDrains } from "../support/sim/protocol/drains.ts";
 import { runSchedule } from "../support/sim/protocol/schedules.ts";
 import { runStaged, STAGED } from "../support/sim/protocol/staged.ts";
@@ -9,13 +8,13 @@ test.each(Object.keys(STAGED) as (keyof typeof STAGED)[])("%s", async (name) => 
   expect(await runStaged(name)).toBeNull();
 });
 
-// protocol.slow.test.ts runs more.
-test.each(firstOrAll(1, [1, 2]))("each name is linearizable under the faults of seed %i", async (seed) => {
-  expect((await runSchedule(seed)).problem).toBeNull();
+// protocol.slow.test.ts and the nightly files run more.
+test("each name is linearizable under the faults of seed 1", async () => {
+  expect((await runSchedule(1)).problem).toBeNull();
 });
 
-test.each(firstOrAll(1, [1, 2]))("drained voters can be destroyed without loss or outage (seed %i)", async (seed) => {
-  expect((await runWithDrains(seed)).problem).toBeNull();
+test("drained voters can be destroyed without loss or outage (seed 1)", async () => {
+  expect((await runWithDrains(1)).problem).toBeNull();
 });
 
 test("a node accepts uploads again after its disk was full", async () => {

@@ -1,4 +1,3 @@
-import { firstOrAll } from "../support/long-run.ts";
 import { HistorySchedule } from "../support/sim/protocol/history.ts";
 import { runSchedule, runWithMajority } from "../support/sim/protocol/schedules.ts";
 import { runWithZones } from "../support/sim/protocol/zones.ts";
@@ -6,22 +5,16 @@ import { runWithZones } from "../support/sim/protocol/zones.ts";
 Error.stackTraceLimit = 0; // thousands of errors are expected
 
 // `npm run campaign protocol` runs more.
-test.each(firstOrAll(1, [3, 4, 5, 6, 7, 8, 9, 10, 11]))(
-  "each name is linearizable under the faults of seed %i",
-  async (seed) => {
-    expect((await runSchedule(seed)).problem).toBeNull();
-  },
-);
+test("each name is linearizable under the faults of seed 3", async () => {
+  expect((await runSchedule(3)).problem).toBeNull();
+});
 
-test.each(firstOrAll(1, [1, 2]))(
-  "with a majority for names, no answer is stale under the faults of seed %i",
-  async (seed) => {
-    expect((await runWithMajority(seed)).problem).toBeNull();
-  },
-);
+test("with a majority for names, no answer is stale under the faults of seed 1", async () => {
+  expect((await runWithMajority(1)).problem).toBeNull();
+});
 
-test.each(firstOrAll(1, [1, 3]))("most zones keep answering while voters change, with seed %i", async (seed) => {
-  expect((await runWithZones(seed)).problem).toBeNull();
+test("most zones keep answering while voters change, with seed 1", async () => {
+  expect((await runWithZones(1)).problem).toBeNull();
 });
 
 test("locks hold, and nodes agree on all versions, under the faults of six seeds", async () => {

@@ -1,5 +1,3 @@
-import { nightly } from "../support/long-run.ts";
-import { operationsWithoutEffect } from "../support/sim/races/effects.ts";
 import { runRaces } from "../support/sim/races/run-races.ts";
 
 const TIMEOUT_MS = 240_000;
@@ -22,39 +20,6 @@ test.each(CLOSE_RACES)(
     const { problem, events } = await runRaces(1, { ...selection, racesCount: 6 });
     expect(problem).toBeNull();
     expect(events.get("overlap on cluster")).toBeGreaterThan(0);
-  },
-  TIMEOUT_MS,
-);
-
-// `npm run campaign races` runs all pairs.
-nightly(test)(
-  "each pair of a sample ends as one of the serial orders",
-  async () => {
-    const { problem, events } = await runRaces(1);
-    expect(problem).toBeNull();
-    expect(events.get("serial orders differ")).toBeGreaterThan(0);
-  },
-  TIMEOUT_MS,
-);
-
-nightly(test)(
-  "one seed of the judge for races gives the same history each time",
-  async () => {
-    const run = () => runRaces(2, { pair: "PostObject+CopyObject:onto-itself", racesCount: 2 });
-    const first = await run();
-    const second = await run();
-    expect(second.log).toEqual(first.log);
-  },
-  TIMEOUT_MS,
-);
-
-nightly(test)(
-  "the judge for races sees the effect of each operation, except of those that repeat what is there",
-  async () => {
-    expect(await operationsWithoutEffect()).toEqual([
-      "CompleteMultipartUpload:repeated",
-      "PutBucketNotificationConfiguration",
-    ]);
   },
   TIMEOUT_MS,
 );

@@ -1,23 +1,11 @@
-import { ByteBudget } from "../../src/core/memory/byte-budget.ts";
-import { backendConformance } from "../conformance/backend.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
-import { firstOrAll } from "../support/long-run.ts";
 import { SimDisk } from "../support/sim/sim-disk.ts";
 import { SIM_LAYOUT, SIM_ROOT } from "../support/sim/sim-root.ts";
-import { damageInTiers, openSimTiers } from "../support/sim/sim-tiers.ts";
+import { openSimTiers } from "../support/sim/sim-tiers.ts";
+import { simTiersConformance } from "../support/sim/tiers-conformance.ts";
 import { fetchBlob, storeBlob } from "../support/storage/store-blob.ts";
 
-for (const [name, options] of firstOrAll(1, [
-  ["segments and files, simulated", {}],
-  ["small segments, simulated", { maxSegmentBytes: 100_000 }],
-  ["segments and files, simulated, without memory for staged writes", { stageBudget: new ByteBudget(0) }],
-] as const)) {
-  backendConformance(name, async () => {
-    const disk = new SimDisk();
-    const backend = await openSimTiers(disk, { random: new SeededRandom(1), ...options });
-    return { backend, damage: (key, bytes) => damageInTiers(disk, backend, key, bytes), damageIsHidden: true };
-  });
-}
+simTiersConformance("segments and files, simulated");
 
 test("stores even the empty blob as a file if segments are disabled, because the format of the folder may not support them", async () => {
   const disk = new SimDisk();

@@ -9,6 +9,12 @@ interface TestFile {
   readonly path: string;
 }
 
+interface Shard {
+  /** Begins with 1. */
+  readonly shardIndex: number;
+  readonly shardCount: number;
+}
+
 /** A sequencer for Jest that spreads the busy files evenly among the others, so that they seldom run side by side. */
 class SpreadBusyFiles {
   sort(files: readonly TestFile[]): TestFile[] {
@@ -20,6 +26,14 @@ class SpreadBusyFiles {
       ...others.map((file, i) => ({ file, position: i / others.length })),
     ];
     return placed.sort((a, b) => a.position - b.position).map(({ file }) => file);
+  }
+
+  /** Deals the files out in turn, the busy ones last, so that each shard gets its share of both kinds. */
+  shard(files: readonly TestFile[], { shardIndex, shardCount }: Shard): TestFile[] {
+    const sorted = files.toSorted(
+      (a, b) => Number(BUSY.test(a.path)) - Number(BUSY.test(b.path)) || a.path.localeCompare(b.path),
+    );
+    return sorted.filter((_file, i) => i % shardCount === shardIndex - 1);
   }
 
   cacheResults(): void {

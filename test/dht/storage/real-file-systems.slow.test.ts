@@ -1,6 +1,5 @@
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { systemCode } from "../../../src/core/errors.ts";
@@ -10,37 +9,26 @@ import { SystemRandom } from "../../../src/core/random.ts";
 import { Ballast } from "../../../src/dht/storage/disk/ballast.ts";
 import { systemFiles } from "../../../src/dht/storage/fs/file-system.ts";
 import { isUnreadable } from "../../../src/dht/storage/fs/storage-error.ts";
-import type { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
-import { openMetadataStore } from "../../conformance/metadata-store.ts";
-import { firstOrAll } from "../../support/long-run.ts";
 import { addObject } from "../../support/metadata/rows.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
-import { makeImage, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
+import { makeImage, whileMounted } from "../../support/storage/loop-disk.ts";
 import { openTiers } from "../../support/storage/real-tiers.ts";
+import {
+  backUp,
+  describeIfPossible,
+  expectFull,
+  folders,
+  keysOf,
+  makeRoom,
+  on,
+  pathIn,
+  testFullDatabase,
+  whileOpen,
+} from "../../support/storage/real-volumes.ts";
 import { bytesOf, fetchBlob, storeBlob } from "../../support/storage/store-blob.ts";
-import { exhaust, onVolume, type VolumeKind } from "../../support/storage/volume-kinds.ts";
-
-const missing = ["sqlite3", "mergerfs"].find((program) => spawnSync(program, ["--version"]).error);
-const reason = missing ? `needs ${missing}` : whyNoLoopDisk("btrfs");
-if (reason) console.log(`real file systems: skipped, ${reason}`);
-const describeIfPossible = reason ? describe.skip : describe;
+import { exhaust } from "../../support/storage/volume-kinds.ts";
 
 jest.setTimeout(120_000);
-const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
-
-async function on(kind: VolumeKind, work: (mounted: string) => Promise<void>): Promise<void> {
-  const scratch = await folders.make();
-  const mounted = join(scratch, "mounted");
-  const sizeBytes = kind === "btrfs" ? 160 * MIB : 48 * MIB;
-  await onVolume({ kind, sizeBytes, scratch, mounted }, () => work(mounted));
-}
-
-/** Undoes `exhaust`. */
-async function makeRoom(mounted: string): Promise<void> {
-  await rm(join(mounted, "other"));
-  execFileSync("sync", ["-f", mounted]);
-}
 
 describeIfPossible("the kernel's error", () => {
   test("at a quota is EDQUOT", () =>
@@ -106,53 +94,7 @@ describeIfPossible("a data folder", () => {
 });
 
 describeIfPossible("the metadata database", () => {
-  const pathIn = (mounted: string) => join(mounted, "files.sqlite");
-  const keysOf = (metastore: MetadataStore) => metastore.table.list("docs", { limit: 9 }).files.map(({ name }) => name);
-
-  /** Returns the error message of `sqlite3 .backup`, which is empty after a success. */
-  async function backUp(mounted: string): Promise<string> {
-    const command = `.backup ${join(await folders.make(), "copy")}`;
-    return spawnSync("sqlite3", [pathIn(mounted), command], { encoding: "utf8" }).stderr;
-  }
-
-  async function whileOpen(mounted: string, work: (metastore: MetadataStore) => Promise<void>): Promise<void> {
-    const metastore = await openMetadataStore(pathIn(mounted));
-    await work(metastore).finally(() => metastore.close());
-  }
-
-  async function expectFull(metastore: MetadataStore): Promise<void> {
-    const adding = addObject(metastore, "docs", "refused", { filler: "x".repeat(2 * MIB) });
-    await expect(adding).rejects.toMatchObject({ code: "NO_SPACE" });
-  }
-
-  test.each(firstOrAll<VolumeKind>(1, ["quota", "btrfs"]))(
-    "survives a full disk, and locks sqlite3 out only meanwhile: %s",
-    (kind) =>
-      on(kind, async (mounted) => {
-        await whileOpen(mounted, async (metastore) => {
-          await addObject(metastore, "docs", "a");
-          expect(await backUp(mounted)).toBe("");
-          const interrupted = metastore.listForBackup({ withNoncurrent: false });
-          interrupted.next();
-          await exhaust(mounted);
-          await expectFull(metastore);
-          expect(() => [...interrupted]).toThrow("reopened");
-          // This opens and closes another connection, which must not drop the lock.
-          expect([...metastore.listForBackup({ withNoncurrent: false })]).not.toEqual([]);
-          expect(await backUp(mounted)).toContain("locked");
-        });
-        expect(existsSync(`${pathIn(mounted)}-wal`)).toBe(true);
-        await whileOpen(mounted, async (metastore) => {
-          expect(keysOf(metastore)).toEqual(["a"]);
-          await makeRoom(mounted);
-          await addObject(metastore, "docs", "b");
-          await metastore.unlockIfRoom(false);
-          expect(await backUp(mounted)).toBe("");
-          await addObject(metastore, "docs", "c");
-        });
-        await whileOpen(mounted, async (metastore) => expect(keysOf(metastore)).toEqual(["a", "b", "c"]));
-      }),
-  );
+  testFullDatabase("quota");
 
   test("refuses writes on full Btrfs while sqlite3 has it open", () =>
     on("btrfs", (mounted) =>

@@ -1,31 +1,26 @@
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { createServer, request } from "node:https";
-import { join, resolve } from "node:path";
+import { createServer } from "node:https";
+import { join } from "node:path";
 import { connect } from "node:tls";
-import { parseEnv } from "node:util";
-import { nightly } from "../../support/long-run.ts";
 import { Authority, type CertificateFiles } from "../../support/processes/certificates.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
+import { type NodeProcess, type NodeSettings, ProcessCluster, until } from "../../support/processes/processes.ts";
 import {
-  NodeProcess,
-  type NodeSettings,
-  ProcessCluster,
-  type Status,
-  until,
-} from "../../support/processes/processes.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+  ask,
+  CASK,
+  folders,
+  followTlsPage,
+  hasMet,
+  hasOpenssl,
+  secure,
+  testThePage,
+} from "../../support/processes/tls-site.ts";
 
-const CASK = `${process.execPath} ${resolve("dist/cli/cask.js")}`;
-const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-const hasOpenssl = spawnSync("openssl", ["version"]).status === 0;
 const testWithOpenssl = hasOpenssl ? test : test.skip;
-if (!hasOpenssl) console.log("tls.test: skipped, openssl is not installed");
-
-const secure = (url: string) => url.replaceAll("http://", "https://");
 
 function tlsSettings(node: NodeProcess, { cert, key }: CertificateFiles, ca: string): NodeSettings {
   return {
@@ -35,23 +30,6 @@ function tlsSettings(node: NodeProcess, { cert, key }: CertificateFiles, ca: str
     CASK_BASE_URL: secure(node.url),
     CASK_NEIGHBORS: secure(node.settings["CASK_NEIGHBORS"] ?? ""),
   };
-}
-
-function ask(node: NodeProcess, path: string, ca: string, body?: Buffer): Promise<{ status: number; bytes: Buffer }> {
-  return new Promise((resolve, reject) => {
-    const options = { ca: readFileSync(ca), method: body ? "POST" : "GET", agent: false as const };
-    const outgoing = request(secure(node.url) + path, options, (incoming) => {
-      const parts: Buffer[] = [];
-      incoming.on("data", (part: Buffer) => parts.push(part)).on("error", reject);
-      incoming.on("end", () => resolve({ status: incoming.statusCode ?? 0, bytes: Buffer.concat(parts) }));
-    });
-    outgoing.on("error", reject).end(body);
-  });
-}
-
-async function hasMet(node: NodeProcess, ca: string, count: number): Promise<boolean> {
-  const { members } = JSON.parse((await ask(node, "/status/", ca)).bytes.toString()) as Status;
-  return members.filter(({ state }) => state === "alive").length === count;
 }
 
 function served(node: NodeProcess, ca: string): Promise<string> {
@@ -128,21 +106,6 @@ testWithOpenssl(
   90_000,
 );
 
-/** Needs the addresses 127.0.0.2 and 127.0.0.3, which only Linux has. */
-const testThePage = hasOpenssl && process.platform === "linux" ? test : test.skip;
-
-/** Makes the certificates of docs/tls.md in a folder, and returns the page's other commands, for a console at `port`. */
-function followTlsPage(folder: string, port: string) {
-  const page = readFileSync("docs/tls.md", "utf8").replaceAll("10.0.0.", "127.0.0.").replaceAll("9001", port);
-  const blocks = [...page.matchAll(/```sh\n(.*?)```/gs)].map((match) => match[1]);
-  const [authority = "", certificates = "", server = "", clients = "", expiry = ""] = blocks;
-  const command = `cask() { ${CASK} "$@"; }`;
-  const run = (commands: string) =>
-    execFileSync("bash", ["-ec", `${command}\n${commands}`], { cwd: folder, encoding: "utf8", stdio: "pipe" });
-  run(authority + certificates);
-  return { run, server, clients, expiry: expiry.replace("/etc/cask/certs", "host1") };
-}
-
 // Python verifies like this from 3.13 on (`ssl.VERIFY_X509_STRICT`). See -x509_strict in openssl-verification-options(1).
 testThePage("the certificates of docs/tls.md pass a strict verification", async () => {
   const { run } = followTlsPage(await folders.make(), "9001");
@@ -177,55 +140,6 @@ testThePage(
     } finally {
       for (const { child } of servers) child.kill();
       await Promise.all(servers.map(({ ended }) => ended));
-    }
-  },
-  90_000,
-);
-
-nightly(testThePage)(
-  "a running cluster changes to TLS with the settings of docs/plain-nodes.md",
-  async () => {
-    const folder = await folders.make();
-    const [port, gossipPort] = (await freePorts(2)).map(String) as [string, string];
-    const { run, clients, expiry } = followTlsPage(folder, port);
-    const [, documented = ""] = /```ini\n(.*?)```/s.exec(readFileSync("docs/plain-nodes.md", "utf8")) ?? [];
-
-    const nodes = [1, 2, 3].map((i) => {
-      const settings = documented
-        .replace("10.0.0.1", `10.0.0.${i}`)
-        .replaceAll("10.0.0.", "127.0.0.")
-        .replaceAll("8080", port)
-        .replaceAll("/etc/cask/certs", join(folder, `host${i}`));
-      const more = { CASK_HOST: `127.0.0.${i}`, CASK_PORT: port, CASK_GOSSIP_PORT: gossipPort, CASK_KEEP_FREE: "1MiB" };
-      const root = { CASK_DISK_BACKEND_ROOT: join(folder, `data${i}`), CASK_GOSSIP_PROFILE: "local" };
-      return new NodeProcess(`node${i}`, { ...parseEnv(settings), ...more, ...root });
-    });
-    const ca = join(folder, "ca.pem");
-    try {
-      for (const node of nodes) {
-        const urls = ["CASK_BASE_URL", "CASK_NEIGHBORS"] as const;
-        const plain = urls.map((name) => [name, node.settings[name]?.replaceAll("https:", "http:")]);
-        node.start({ ...Object.fromEntries(plain), CASK_SSL_CERT: "", CASK_SSL_KEY: "" });
-      }
-      const before = `http://127.0.0.1:${port}/files/docs/before`;
-      await until("a file is stored", async () => (await fetch(before, { method: "PUT", body: "before" })).ok);
-      for (const node of nodes) {
-        await node.stop();
-        node.start();
-        await until("the node is ready", async () => (await ask(node, "/readyz", ca)).status === 200);
-      }
-      for (const node of nodes) await until("all nodes have joined", () => hasMet(node, ca, 2));
-      let output = "";
-      await until("all commands succeed", async () => {
-        output = run(clients);
-        return true;
-      });
-      expect(output).toContain(readFileSync(ca, "utf8"));
-      expect(output).toContain(`https://127.0.0.3:${port}`);
-      expect((await ask(nodes[2] as NodeProcess, "/files/docs/before", ca)).bytes.toString()).toBe("before");
-      expect(run(expiry)).toMatch(/^notAfter=/);
-    } finally {
-      await Promise.all(nodes.map((node) => node.kill()));
     }
   },
   90_000,

@@ -1,32 +1,26 @@
-import { execFile, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
-import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
+import {
+  folders,
+  LONG_TEXT,
+  PASSWORD,
+  run,
+  target,
+  testUnless,
+  useEncryptedFolder,
+} from "../../support/backup/encrypted-folder.ts";
 import { clientOf, untilSaved } from "../../support/backup/offsite.ts";
-import { nightly } from "../../support/long-run.ts";
-import { buildRelease, whyNoRelease } from "../../support/processes/old-release.ts";
-import { INHERITED } from "../../support/processes/processes.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { CASK, hasMinio, MINIO, ROOT, Server } from "../../support/takeover/server.ts";
 
 jest.setTimeout(240_000);
 
-const run = promisify(execFile);
 const PYTHON = process.env["TINK_PYTHON"] ?? "python3";
-const PASSWORD = { CASK_BACKUP_PASSWORD: "several words, #1 of them: schön" };
-const LONG_TEXT = randomBytes(100_000).toString("hex");
-
-const folders = new TemporaryFolders();
 afterAll(() => Server.stopAll().then(() => folders.removeAll()));
-
-function testUnless(reason: string | null) {
-  if (reason) console.log(`a test of encrypted backups: skipped, because ${reason}`);
-  return reason ? test.skip : test;
-}
 
 async function filesInBucket(offsite: Server): Promise<Map<string, Buffer>> {
   const { Contents = [] } = await offsite.s3.listObjectsV2({ Bucket: "backups" });
@@ -98,28 +92,11 @@ testUnless(hasMinio() ? null : "it needs minio")(
   },
 );
 
+const hasLibraries = spawnSync(PYTHON, ["-c", "import tink, cryptography"]).status === 0;
+
 describe("an encrypted folder", () => {
-  let server: Server;
-  let target: string;
+  useEncryptedFolder();
 
-  beforeAll(async () => {
-    const folder = await folders.make();
-    target = join(folder, "backup");
-    // With a master key, the backup would hold the object's ciphertext.
-    server = await Server.start(CASK, join(folder, "data"), { MINIO_KMS_SECRET_KEY: "" });
-    server.cliVariables = PASSWORD;
-    await server.send("PUT /docs");
-    await server.send("PUT /docs/long", LONG_TEXT);
-    await server.cask("backup", target);
-  });
-
-  function hashesOfFiles() {
-    const files = readdirSync(target, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-    const paths = files.map(({ parentPath, name }) => join(parentPath, name));
-    return Object.fromEntries(paths.map((path) => [path, hash("sha1", readFileSync(path))]));
-  }
-
-  const hasLibraries = spawnSync(PYTHON, ["-c", "import tink, cryptography"]).status === 0;
   testUnless(hasLibraries ? null : "it needs `pip install tink cryptography`")(
     "is read by a program that follows the manual",
     async () => {
@@ -127,19 +104,4 @@ describe("an encrypted folder", () => {
       expect((await run(PYTHON, args, { env: { ...process.env, ...PASSWORD } })).stdout).toBe(LONG_TEXT);
     },
   );
-
-  nightly(testUnless(whyNoRelease("0.7.0")))("is refused and left unchanged by 0.7.0", async () => {
-    const release = await folders.make();
-    buildRelease("0.7.0", release);
-    const before = hashesOfFiles();
-    const env = { ...INHERITED, CASK_URL: server.consoleUrl, CASK_TOKEN: ROOT.secret };
-    for (const args of [
-      [target, "--keep", "1d", "--accept-loss"],
-      ["check", target, "--delete-damaged"],
-    ]) {
-      const command = run(process.execPath, [join(release, "dist/cli/cask.js"), "backup", ...args], { env });
-      await expect(command).rejects.toThrow("use cask 0.8 or later");
-    }
-    expect(hashesOfFiles()).toEqual(before);
-  });
 });

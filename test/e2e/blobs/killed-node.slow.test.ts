@@ -1,6 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { nightly } from "../../support/long-run.ts";
-import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
+import { fetchFile, type NodeProcess, ProcessCluster, post } from "../../support/processes/processes.ts";
 import { expectAll, storeSome } from "../../support/processes/stored-files.ts";
 
 let cluster: ProcessCluster;
@@ -23,34 +22,6 @@ test("with one of three nodes killed, all files stay readable, and uploads that 
   // The replicas that were made stay and can be read.
   expect((await fetchFile(second, refused.key)).status).toBe(200);
 }, 60_000);
-
-nightly(test)(
-  "with a write quorum of 2, uploads succeed while one of three nodes is down, and it gets its replicas later",
-  async () => {
-    cluster = await ProcessCluster.start(3, { CASK_WRITE_QUORUM: "2", CASK_RECONCILE_INTERVAL: "1" });
-    const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-    await third.kill();
-    const files = new Map<string, Buffer>();
-    for (let i = 0; i < 10; i++) {
-      const bytes = Buffer.from(`file ${i}`);
-      const stored = await post(i % 2 ? first : second, bytes);
-      expect(stored).toMatchObject({ status: 200, success: true, copies: 2, wanted: 3 });
-      files.set(stored.key, bytes);
-    }
-    third.start();
-    await cluster.untilMet();
-    await until(
-      "the third node holds all blobs",
-      async () => (await third.json<Inventory>("/status/")).repair.inventory.keys === 10,
-    );
-    await expectAll(third, files);
-  },
-  60_000,
-);
-
-interface Inventory {
-  readonly repair: { readonly inventory: { readonly keys: number | null } };
-}
 
 test("a large download goes on while either of the nodes with a replica is killed", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "2", CASK_MAX_REPLICATION: "2" });

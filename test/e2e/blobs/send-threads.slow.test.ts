@@ -2,7 +2,6 @@ import { readdirSync, readlinkSync } from "node:fs";
 import { open, rm, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { MIB } from "../../../src/core/limits.ts";
-import { nightly } from "../../support/long-run.ts";
 import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
 import {
   type Content,
@@ -117,10 +116,5 @@ onLinux("with resets, stalls, pipelining, dying threads and uploads", () => {
     expect(result.faults).toEqual([]);
     expect(result.killedCount).toBeGreaterThan(0);
     expect(result.completeCount).toBeGreaterThan(500);
-  });
-
-  nightly(test)("one does if sockets may close while they are lent", async () => {
-    const { faults } = await stressDownloads({ downloadCount: 20_000, seed: 1, closesLentSockets: true });
-    expect(faults).toContainEqual(expect.stringMatching(/wrong bytes|corrupt|Parse Error|fetch failed/));
   });
 });

@@ -1,61 +1,32 @@
 import { hash } from "node:crypto";
-import { join } from "node:path";
 import { DEFAULTS } from "../../../src/model/buckets/settings.ts";
 import { allow, deny, forEverybody } from "../../support/access/policies.ts";
 import { tagging, versioning } from "../../support/import/application.ts";
 import { importFully, importPartly } from "../../support/import/command.ts";
-import { type Asked, failure, type HostedBucket, Provider } from "../../support/import/provider.ts";
-import { firstOrAll, nightly } from "../../support/long-run.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
-import { keyOf, versionsOf, Writer } from "../../support/takeover/sample.ts";
-import { CASK, ROOT, Server } from "../../support/takeover/server.ts";
+import { failure, type HostedBucket, type Provider } from "../../support/import/provider.ts";
+import {
+  anonymousStatusOf,
+  bodyOf,
+  cask,
+  hasSetting,
+  inCask,
+  keysIn,
+  LIFECYCLE,
+  name,
+  provider,
+  refuseAnonymous,
+  startProvider,
+  testGuardedByProxy,
+  testPublishedWithoutPolicy,
+  useProvider,
+} from "../../support/import/provider-site.ts";
+import { keyOf } from "../../support/takeover/sample.ts";
+import { ROOT } from "../../support/takeover/server.ts";
 
 jest.setTimeout(120_000);
 
-const LIFECYCLE =
-  "<LifecycleConfiguration><Rule><ID>a</ID><Status>Enabled</Status><Filter><Prefix>tmp/</Prefix></Filter><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>";
-
-const folders = new TemporaryFolders();
-let cask: Server;
-let inCask: Writer;
-let provider: Provider;
-/** The tests share one cask, so each has its own bucket. */
-let name: string;
-let testCount = 0;
-
-/**
- * All providers listen until the last test has ended. Otherwise the system could give one the port of an earlier one, and an import
- * would rightly take the earlier test's buckets for ones that its source has deleted.
- */
-const providers: Provider[] = [];
-
-async function startProvider(): Promise<Provider> {
-  const started = await Provider.start();
-  providers.push(started);
-  return started;
-}
-
-beforeAll(async () => {
-  cask = await Server.start(CASK, join(await folders.make(), "data"));
-  inCask = new Writer(cask);
-});
-beforeEach(async () => {
-  provider = await startProvider();
-  name = `bucket-${++testCount}`;
-});
-afterAll(async () => {
-  for (const each of providers) each.close();
-  await Server.stopAll();
-  await folders.removeAll();
-});
-
-const keysIn = async (bucket = name) => (await versionsOf(cask, bucket)).map(({ Key }) => Key);
-const bodyOf = async (key: string) => (await cask.send(`GET /${name}/${encodeURIComponent(key)}`)).body;
-const anonymousStatusOf = async (path: string) => (await cask.send(`GET /${name}${path}`, "", {}, null)).status;
-const hasSetting = async (subresource: string) => (await cask.send(`GET /${name}?${subresource}`)).status === 200;
+useProvider();
 const publicPolicy = () => forEverybody(allow("GetObject", `${name}/*`));
-const refuseAnonymous = ({ headers }: Asked, isPrivate: boolean) =>
-  isPrivate && !headers.authorization ? failure(403, "AccessDenied") : undefined;
 const withKeyOf = (account: string) => ({ url: provider.url, key: keyOf(account) });
 
 describe("after a client has changed a bucket", () => {
@@ -106,17 +77,6 @@ describe("after a client has changed a bucket", () => {
       `PUT /${name}?policy`,
       forEverybody({ Sid: "", ...allow("GetObject", `${name}/*`), Action: "s3:GetObject" }),
     );
-    bucket.objects.set("page", { body: "2" });
-    await importFully(provider, cask);
-    expect(await bodyOf("page")).toBe("2");
-  });
-
-  nightly(test)("only by sending its lifecycle rule again in another form, the import goes on", async () => {
-    const bucket = provider.add(name, { page: "1" });
-    bucket.settings["lifecycle"] = LIFECYCLE;
-    await importFully(provider, cask);
-    const Rules = [{ Status: "Enabled", Prefix: "tmp/", Expiration: { Days: 1 } } as const];
-    await cask.s3.putBucketLifecycleConfiguration({ Bucket: name, LifecycleConfiguration: { Rules } });
     bucket.objects.set("page", { body: "2" });
     await importFully(provider, cask);
     expect(await bodyOf("page")).toBe("2");
@@ -301,17 +261,6 @@ test("at another address, a creation date without milliseconds needs a common ve
   expect(await keysIn()).toEqual(["a", "b"]);
 });
 
-nightly(test)("at another address, a gateway goes on, and a bucket that it has deleted is named", async () => {
-  const moved = await startProvider();
-  for (const each of [provider, moved]) each.serverName = "VERSITYGW";
-  provider.add(`${name}-gone`, { a: "1" });
-  provider.add(name, { a: "1" });
-  await importFully(provider, cask);
-  moved.add(name, { a: "1", b: "2" });
-  expect((await importPartly(moved, cask, "--delete")).output).toContain(`${name}-gone: the source does not list it`);
-  expect(await keysIn()).toEqual(["a", "b"]);
-});
-
 describe("the final comparison", () => {
   test("names what has changed during the run, and counts what it does not print", async () => {
     const { objects } = provider.add(name, { changed: "1", deleted: "1" });
@@ -329,45 +278,11 @@ describe("the final comparison", () => {
     await importFully(provider, cask, "--delete");
   });
 
-  test.each(
-    firstOrAll(1, [
-      ["a folder", "/site/index.html: anonymous clients can download it", ({ key }: Asked) => key.startsWith("site/")],
-      ["the listing", ": anonymous clients can read it", ({ key }: Asked) => key === ""],
-    ]),
-  )("names %s that the source publishes without a policy", async (_title, message, isPublic) => {
-    provider.add(name, { a: "1", "site/index.html": "1" });
-    provider.servesAnonymously = true;
-    provider.intercept = (asked) => refuseAnonymous(asked, !isPublic(asked));
-    const { output, totals } = await importPartly(provider, cask);
-    expect(output).toContain(name + message);
-    expect(totals.differences).toBe(1);
-    expect(await anonymousStatusOf("/site/index.html")).toBe(403);
-  });
+  testPublishedWithoutPolicy("a folder", "/site/index.html: anonymous clients can download it", ({ key }) =>
+    key.startsWith("site/"),
+  );
 
-  test.each(
-    firstOrAll(1, [
-      ["refuses", failure(403, "AccessDenied")],
-      ["answers with a login page", { status: 200, body: "Log in" }],
-    ]),
-  )("names a folder that is public in cask, but for which a proxy %s", async (_title, answer) => {
-    const condition = { StringLike: { "aws:Referer": "https://example.com/*" } };
-    const bucket = provider.add(name, { a: "1", "internal/pay": "1" });
-    bucket.settings["policy"] = forEverybody(allow("GetObject", `${name}/*`, condition));
-    provider.servesAnonymously = true;
-    provider.intercept = (asked) => {
-      if (asked.key.startsWith("internal/") && !asked.headers.authorization) return answer;
-      return refuseAnonymous(asked, !asked.headers.referer);
-    };
-    // The policy is tried with an object that the proxy lets through.
-    const { objects } = bucket;
-    objects.delete("internal/pay");
-    await importFully(provider, cask);
-    objects.set("internal/pay", { body: "1" });
-    const { output, totals } = await importPartly(provider, cask);
-    expect(output).toMatch(/internal\/pay: it is public in cask.*narrow the bucket policy/);
-    expect(output).not.toContain("rclone");
-    expect(totals.differences).toBe(1);
-  });
+  testGuardedByProxy("refuses", failure(403, "AccessDenied"));
 
   test("that can't list the source is no success", async () => {
     provider.add(name, { a: "1" });
@@ -447,29 +362,6 @@ describe("what deletes or publishes", () => {
     expect(await hasSetting("policy")).toBe(true);
   });
 
-  nightly(test)("tries no listing that the policy as a whole refuses", async () => {
-    const statements = [allow("GetObject", `${name}/*`), allow("ListBucket", name), deny("ListBucket", name)];
-    provider.add(name, { a: "1" }).settings["policy"] = forEverybody(...statements);
-    provider.servesAnonymously = true;
-    provider.intercept = (asked) => refuseAnonymous(asked, asked.key === "");
-    await importFully(provider, cask);
-    expect(await anonymousStatusOf("/a")).toBe(200);
-  });
-
-  nightly(test)("brings a policy that only admits some Referer, or only keys that the bucket lacks", async () => {
-    const condition = { StringNotLike: { "aws:Referer": "https://*.example.com/*" } };
-    const statements = [allow("GetObject", `${name}/*.gif`), deny("GetObject", `${name}/*`, condition)];
-    provider.add(name, { "a.txt": "1" }).settings["policy"] = forEverybody(...statements);
-    provider.servesAnonymously = true;
-    provider.intercept = (asked) => {
-      const isAllowed =
-        asked.key.endsWith(".gif") && /^https:\/\/\w+\.example\.com\//.test(asked.headers.referer ?? "");
-      return refuseAnonymous(asked, !isAllowed);
-    };
-    await importFully(provider, cask);
-    expect(await hasSetting("policy")).toBe(true);
-  });
-
   test("takes the login page of a proxy for no download", async () => {
     const bucket = provider.add(name, { a: "1" });
     provider.intercept = ({ headers }) => (headers.authorization ? undefined : { status: 200, body: "Log in" });
@@ -538,17 +430,6 @@ describe("every listed object arrives or is named", () => {
     for (const key of keys) expect(await bodyOf(key)).toBe(key);
   });
 
-  nightly(test)("a repeat asks about no object whose date has milliseconds", async () => {
-    const { objects } = provider.add(name);
-    objects.set("a", { body: "1", modified: "2024-05-06T07:08:09.123Z" });
-    await importFully(provider, cask);
-    const asked: string[] = [];
-    provider.intercept = ({ method, key, headers }) =>
-      void (method === "HEAD" && headers.authorization && asked.push(key));
-    await importFully(provider, cask);
-    expect(asked).toEqual([]);
-  });
-
   test("one with a wrong key is named, but not one that is deleted during the run", async () => {
     const bucket = provider.add(name, { deleted: "1", "M\xfcller": "1" });
     provider.listedAs = (key) => key.replace("\xfc", "\ufffd");
@@ -556,13 +437,6 @@ describe("every listed object arrives or is named", () => {
     const { output, totals } = await importPartly(provider, cask);
     expect(output).toContain("ller: the source lists it, but does not serve it");
     expect(totals).toMatchObject({ listed: 1, problems: 1 });
-  });
-
-  nightly(test)("intact objects arrive after many unreadable ones", async () => {
-    const lost = Array.from({ length: 100 }, (_, i) => [`lost/${i}`, "1"]);
-    provider.add(name, { ...Object.fromEntries(lost), "sound/a": "1" });
-    provider.intercept = ({ key }) => (key.startsWith("lost/") ? failure(500, "InternalError") : undefined);
-    expect((await importPartly(provider, cask)).totals).toMatchObject({ problems: 100, copied: 1 });
   });
 
   test("a source may say SlowDown five times in a row, and rewrite Accept-Encoding", async () => {
@@ -639,26 +513,6 @@ describe("every listed object arrives or is named", () => {
       "-versioned/a (version v1): the source has rewritten",
     );
     expect((await cask.s3.headObject({ Bucket: name, Key: "a" })).Metadata).toEqual({ scan: "bad" });
-  });
-
-  nightly(test)(
-    "a version with new metadata and a new exact date is named, with advice that rclone follows",
-    async () => {
-      const { objects, settings } = provider.add(name);
-      settings["versioning"] = versioning("Enabled");
-      objects.set("a", { body: "1", modified: "2024-05-06T07:08:09.123Z" });
-      await importFully(provider, cask);
-      objects.set("a", { body: "1", modified: "2024-05-06T07:08:10.456Z", headers: { "content-type": "image/png" } });
-      expect((await importPartly(provider, cask)).output).toMatch(/the source has rewritten.*rclone --ignore-times/);
-    },
-  );
-
-  nightly(test)("a repeat accepts a version that the source finds for GET, but not for HEAD", async () => {
-    provider.add(name, { a: "1" }).settings["versioning"] = versioning("Enabled");
-    await importFully(provider, cask);
-    provider.intercept = ({ method, query }) =>
-      method === "HEAD" && query.has("versionId") ? { status: 404 } : undefined;
-    await importFully(provider, cask);
   });
 
   test("a lock that the access key may not read stays, and is named", async () => {

@@ -1,94 +1,18 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
 import { MIB } from "../../../src/core/limits.ts";
-import { nightly } from "../../support/long-run.ts";
 import { alone, withUrls } from "../../support/machines/commands.ts";
-import { Fleet } from "../../support/machines/fleet.ts";
-import { type Machine, ROOT, whyNoMachines } from "../../support/machines/machine.ts";
-import { eventually, until } from "../../support/processes/processes.ts";
+import { fleet, reason, recovered, soon, upload, useFleet } from "../../support/machines/drive-site.ts";
+import { type Machine, ROOT } from "../../support/machines/machine.ts";
+import { eventually } from "../../support/processes/processes.ts";
 import { makeImage, shutDown, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
 
-const reason = whyNoMachines();
 const whyNoMounts = reason ?? whyNoLoopDisk() ?? whyNoLoopDisk("xfs");
-if (whyNoMounts) console.log(`drives: ${reason ? "all tests" : "mounts"} skipped, ${whyNoMounts}`);
+if (whyNoMounts && !reason) console.log(`drives: mounts skipped, ${whyNoMounts}`);
 
 jest.setTimeout(240_000);
 
-let fleet: Fleet;
-beforeEach(() => {
-  fleet = new Fleet();
-});
-afterEach(() => fleet.remove());
-
-const soon = (what: string, holds: () => Promise<boolean>) => until(what, holds, 60_000);
-const request = (machine: Machine, path: string, init: RequestInit = {}) =>
-  fetch(machine.url() + path, {
-    headers: { authorization: `Bearer ${ROOT.secret}`, connection: "close" },
-    signal: AbortSignal.timeout(8_000),
-    ...init,
-  });
-const upload = async (machine: Machine) => (await request(machine, "/files/docs/a", { method: "PUT", body: "a" })).ok;
-
-/** While that node stalls, another one answers at its address. */
-async function nodeOfFirstDrive(machine: Machine) {
-  let { node } = await machine.status();
-  await soon("the node of the first drive answers", async () => {
-    node = (await machine.status()).node;
-    return new URL(node.base_url).port === new URL(machine.url()).port;
-  });
-  return node;
-}
-
-async function recovered(machine: Machine, nodeCount: number): Promise<void> {
-  await soon(`${nodeCount} nodes have recovered`, async () => {
-    const { members, recovering } = await machine.status();
-    return members.length === nodeCount - 1 && recovering?.length === 0;
-  });
-}
-
-nightly(reason ? test.skip : test)(
-  "the console address serves while the first drive hangs, refuses writes, or is gone",
-  async () => {
-    const machine = fleet.add(3);
-    machine.start(alone(machine));
-    await recovered(machine, 3);
-    const metrics = async () => (await request(machine, "/metrics")).text();
-    const drivesUp = async () => (await metrics()).match(/(?<=^cask_drive_up.* )\d/gm)?.join("");
-    const servesWithoutFirst = async () => {
-      await soon("another node stands in", async () => (await upload(machine)) && (await drivesUp()) === "011");
-      expect((await machine.cask("ls", "docs")).code).toBe(0);
-    };
-    await eventually(async () => {
-      expect((await metrics()).match(/^cask_writeable.* 1$/gm)).toHaveLength(3);
-    });
-    const pid = Number(/"pid":(\d+)[^\n]*serves http:\S+:29001/.exec(machine.log())?.[1]);
-    const first = await nodeOfFirstDrive(machine);
-
-    process.kill(pid, "SIGSTOP");
-    await servesWithoutFirst();
-    process.kill(pid, "SIGCONT");
-    await recovered(machine, 3);
-
-    execFileSync("prlimit", [`--pid=${pid}`, "--fsize=0"]);
-    await servesWithoutFirst();
-    await eventually(async () => {
-      expect(await machine.api("/status/")).toMatchObject({ node: { uuid: first.uuid, writeable: false } });
-    });
-
-    machine.unmount(1);
-    process.kill(pid, "SIGKILL");
-    await soon("the drive is reported", async () => machine.log().includes("drive1/data is missing"));
-    await servesWithoutFirst();
-    await expect(machine.api("/drain/", { form: {} })).rejects.toThrow("first drive is down");
-    expect(readdirSync(machine.mountPoint(1))).toEqual([]);
-
-    machine.replaceDrive(1);
-    await recovered(machine, 3);
-    await eventually(async () => {
-      expect([(await machine.status()).node.uuid, await drivesUp()]).toEqual([first.uuid, "111"]);
-    });
-  },
-);
+useFleet();
 
 (whyNoMounts ? test.skip : test)("every node's status names a drive that has died, and exits with 1", async () => {
   const machine = fleet.add(3);

@@ -1,4 +1,4 @@
-import { execFile, spawn } from "node:child_process";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
@@ -6,30 +6,13 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
-import { nightly } from "../../support/long-run.ts";
+import { folders, start } from "../../support/processes/cask-start.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { PROJECT_ROOT } from "../../support/rules/source-files.ts";
 
 const run = promisify(execFile);
-const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
-
-async function start(args: readonly string[], env: NodeJS.ProcessEnv = {}) {
-  const cwd = await folders.make();
-  const [CASK_PORT, CASK_S3_API_PORT, CASK_GOSSIP_PORT] = (await freePorts(3)).map(String);
-  const child = spawn(process.execPath, [`${PROJECT_ROOT}/dist/cli/cask.js`, "--json", "start", ...args], {
-    cwd,
-    env: { PATH: process.env["PATH"], CASK_PORT, CASK_S3_API_PORT, CASK_GOSSIP_PORT, CASK_REPLICATION: "2", ...env },
-  });
-  let notes = "";
-  child.stderr.on("data", (chunk) => {
-    notes += chunk;
-  });
-  const [line] = await Promise.race([once(child.stdout, "data"), once(child, "exit").then(() => [""])]);
-  return { cwd, child, notes: () => notes, ...(JSON.parse(String(line) || "{}") as { nodes: { url: string }[] }) };
-}
 
 test("cask start runs a cluster, stores a sample, and ends all nodes on Ctrl-C", async () => {
   const { child, notes, nodes } = await start(["--nodes", "3", "--sample"]);
@@ -103,18 +86,3 @@ class Probe extends Cask {
     return super.ownersOf(key);
   }
 }
-
-nightly(test)(
-  "cask start reports a node that ends, and the others continue",
-  async () => {
-    const { child, notes, nodes } = await start(["--nodes", "2"]);
-    const children = await readFile(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
-    process.kill(Number(children.trim().split(" ").at(-1)), "SIGKILL");
-    await until("the end is reported", async () => notes().includes("To start the node again"));
-    expect(notes()).toContain(`The node at ${nodes[1]?.url} ended`);
-    expect((await fetch(`${nodes[0]?.url}/healthz`)).status).toBe(200);
-    child.kill("SIGTERM");
-    expect((await once(child, "exit"))[0]).toBe(0);
-  },
-  120_000,
-);

@@ -1,31 +1,22 @@
 import { mkdirSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { firstOrAll } from "../../support/long-run.ts";
-import { CHROMIUM, logIn, menuOf } from "../../support/processes/browser.ts";
-import { ConsoleSite } from "../../support/processes/console-site.ts";
+import {
+  publishAndDelete,
+  remove,
+  site,
+  testResetConnections,
+  testUndoOfOwnDeletion,
+} from "../../support/pages/action-site.ts";
+import { CHROMIUM, logIn } from "../../support/processes/browser.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the console's actions: chromium is not installed");
-
-const site = new ConsoleSite();
 const folders = new TemporaryFolders();
-
-async function remove(name: string): Promise<void> {
-  await menuOf(site.page, name).click();
-  await site.button(`Delete ${name}`).click();
-}
 
 function upload(name: string): Promise<void> {
   return site.page
     .getByLabel("Upload files")
     .setInputFiles({ name, mimeType: "text/plain", buffer: Buffer.from("héllo") });
-}
-
-/** Leaves a public object of another client as the last deleted version of the key. */
-async function publishAndDelete(key: string): Promise<void> {
-  await site.s3(`PUT /${key}`, "theirs", { "x-amz-acl": "public-read" });
-  expect(await site.isPublic(key)).toBe(true);
-  await site.s3(`DELETE /${key}`);
 }
 
 /** Opens the history at a time after which one object was deleted, one replaced and one added. */
@@ -44,23 +35,7 @@ async function askForRollback(): Promise<void> {
   site.useNodes(2);
   afterAll(() => folders.removeAll());
 
-  test.each(firstOrAll(1, [20, 100]))(
-    "deletes and restores %i objects although all connections are reset",
-    async (count) => {
-      await site.put(...Array.from({ length: count }, (_, i) => `f/${i}`));
-      await site.open();
-      site.proxy.resetAllAfter(count / 2);
-      await remove("f/");
-      await site.see(`Deleted ${count} objects.`);
-      expect(await site.keys()).toEqual([]);
-      site.proxy.resetAllAfter(count / 2);
-      await site.button("Undo").click();
-      await site.see(`Restored ${count} objects.`);
-      expect(await site.keys()).toHaveLength(count);
-      expect(site.proxy.lostCount).toBe(2);
-    },
-    60_000,
-  );
+  testResetConnections(20);
 
   test("reports an upload whose response was lost, and asks nothing", async () => {
     await site.open();
@@ -134,22 +109,7 @@ async function askForRollback(): Promise<void> {
     expect(await site.keys()).toEqual(["replaced"]);
   });
 
-  test.each(firstOrAll(1, ["f/", "a"]))(
-    "Undo of %s restores the deleted version, and not one that another client has deleted since",
-    async (row) => {
-      const key = row === "f/" ? "f/a" : row;
-      await site.put(key);
-      await site.open();
-      site.proxy.loseNextResponse();
-      await remove(row);
-      await site.see(`Deleted ${key}.`);
-      await publishAndDelete(key);
-      await site.button("Undo").click();
-      await site.see(`Restored ${key}.`);
-      expect(await site.read(`/${key}`)).toBe(key);
-      expect(await site.isPublic(key)).toBe(false);
-    },
-  );
+  testUndoOfOwnDeletion("f/");
 
   test("a folder's Restore brings back the versions that it has counted", async () => {
     await site.put("f/a");

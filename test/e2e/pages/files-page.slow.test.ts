@@ -1,12 +1,9 @@
-import type { Browser, Page } from "playwright-core";
+import type { Page } from "playwright-core";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
-import { nightly } from "../../support/long-run.ts";
-import { CHROMIUM, launchBrowser, logIn, menuOf, openPage } from "../../support/processes/browser.ts";
+import { browser, dropFiles, node, openBucket, useFilesPage } from "../../support/pages/files-page-site.ts";
+import { CHROMIUM, logIn, menuOf, openPage } from "../../support/processes/browser.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the files page: chromium is not installed");
-
-/** More than the requests that a browser keeps waiting. */
-const MANY = 2_000;
 
 const KEYS = [
   "boss:secret-of-boss:admin",
@@ -16,17 +13,7 @@ const KEYS = [
   "anonymous::read:public",
 ].join();
 
-let node: StartedNode;
-let browser: Browser;
-beforeAll(async () => {
-  if (!CHROMIUM) return;
-  node = await startNode({});
-  browser = await launchBrowser();
-});
-afterAll(async () => {
-  await browser?.close();
-  await node?.stop();
-});
+useFilesPage();
 
 async function store(bucket: string, names: readonly string[], text = "old"): Promise<void> {
   for (const name of names) await fetch(`${node.url}/files/${bucket}/${name}`, { method: "PUT", body: text });
@@ -43,21 +30,6 @@ async function openAs(at: StartedNode, name: string, path: string): Promise<Page
   await page.goto(at.url + path);
   await logIn(page, name);
   return page;
-}
-
-async function openBucket(bucket: string): Promise<Page> {
-  const { page } = await openPage(browser);
-  await page.goto(`${node.url}/files/${bucket}/`);
-  return page;
-}
-
-/** Drops files as a person does. `count`: their names are numbers. */
-async function dropFiles(page: Page, count: number, text: string): Promise<void> {
-  await page.evaluate(`{
-    const dataTransfer = new DataTransfer();
-    for (let i = 0; i < ${count}; i++) dataTransfer.items.add(new File(["${text}"], i + ".txt"));
-    document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true, cancelable: true }));
-  }`);
 }
 
 (CHROMIUM ? describe : describe.skip)("the files page", () => {
@@ -78,29 +50,6 @@ async function dropFiles(page: Page, count: number, text: string): Promise<void>
     await page.getByText("Restored b.").waitFor();
     expect(await namesIn("letters")).toEqual(["b", "c", "d"]);
   });
-
-  nightly(test)(
-    "uploads thousands of files with few requests at a time",
-    async () => {
-      const page = await openBucket("many");
-      let active = 0;
-      let most = 0;
-      page.on("request", () => {
-        most = Math.max(most, ++active);
-      });
-      page.on("requestfinished", () => active--);
-      await dropFiles(page, MANY, "new");
-      await page.getByText(`Uploaded ${MANY.toLocaleString("en")} objects.`).waitFor({ timeout: 100_000 });
-      expect(most).toBeLessThanOrEqual(6);
-      expect(await page.locator("#files tbody tr").count()).toBe(MANY);
-      await page.goto(`${node.url}/files/many/?limit=1000`);
-      expect(await page.locator("#files tbody tr").count()).toBe(1_000);
-      await page.getByRole("link", { name: "Next page" }).click();
-      await menuOf(page, "999.txt").waitFor();
-      expect(await page.locator("#files tbody tr").count()).toBe(MANY - 1_000);
-    },
-    120_000,
-  );
 
   test("asks once before it replaces files, and uploads the others", async () => {
     await store("some", ["0.txt", "2.txt"]);

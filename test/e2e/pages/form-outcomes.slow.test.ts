@@ -1,49 +1,17 @@
 import { allow, policy } from "../../support/access/policies.ts";
-import { firstOrAll } from "../../support/long-run.ts";
-import { CHROMIUM, logIn } from "../../support/processes/browser.ts";
 import {
-  accessForms,
-  bucketForms,
-  keyForms,
-  lockForms,
-  objectForms,
-  openSetting,
-  policyForms,
-  serviceForms,
-  settingForms,
-} from "../../support/processes/console-forms.ts";
-import { ConsoleSite } from "../../support/processes/console-site.ts";
+  FORMS,
+  GROUPS,
+  LOSSES,
+  site,
+  testOutdated,
+  testTakesEffectOnce,
+  useSite,
+} from "../../support/pages/form-site.ts";
+import { CHROMIUM, logIn } from "../../support/processes/browser.ts";
+import { openSetting } from "../../support/processes/console-forms.ts";
 
 if (!CHROMIUM) console.warn("skipped the tests of the console's forms: chromium is not installed");
-
-const site = new ConsoleSite();
-const GROUPS = [
-  objectForms,
-  accessForms,
-  settingForms,
-  bucketForms,
-  keyForms,
-  policyForms,
-  lockForms,
-  serviceForms,
-].map((of) => of(site));
-const FORMS = GROUPS.flat();
-/** A short run takes one form of each group, because the others share its code. */
-const SOME_FORMS = GROUPS.flatMap((forms) => firstOrAll(1, forms));
-
-const LOSSES = {
-  /** The browser repeats the request by itself, or shows its error page, on which people reload. */
-  async "a lost response"(button: string | RegExp) {
-    site.proxy.loseNextResponse();
-    await site.submit(button);
-    if (site.page.url().startsWith("chrome-error:")) await site.page.reload();
-    expect(site.proxy.lostCount).toBe(1);
-  },
-  async "a double click"(button: string | RegExp) {
-    site.proxy.latencyMs = 150;
-    await Promise.all([site.page.waitForEvent("load"), site.button(button).dblclick({ delay: 30 })]);
-  },
-};
 
 async function fillNewKey(): Promise<void> {
   await site.open("/keys/");
@@ -52,15 +20,10 @@ async function fillNewKey(): Promise<void> {
 }
 
 (CHROMIUM ? describe : describe.skip)("a form behind a load balancer", () => {
-  site.useNodes(2, { CASK_ENCRYPTION_KEYS: Buffer.from("a master key of thirty-two bytes").toString("base64") });
+  useSite();
 
   describe.each(Object.entries(LOSSES))("after %s", (_fault, send) => {
-    test.each(firstOrAll(2, FORMS))("$name takes effect once, and says so", async (form) => {
-      await send(await form.fill());
-      await site.see(form.says);
-      expect(await site.page.locator("#problem").count()).toBe(0);
-      expect(JSON.stringify(await form.state())).toMatch(form.effect);
-    });
+    testTakesEffectOnce(FORMS.slice(0, 2), send);
 
     test("a new access key shows the secret that works", async () => {
       await fillNewKey();
@@ -71,14 +34,8 @@ async function fillNewKey(): Promise<void> {
     });
   });
 
-  test.each(SOME_FORMS)("$name changes nothing after another client has changed its subject", async (form) => {
-    const button = await form.fill();
-    await form.interfere();
-    const before = await form.state();
-    await site.submit(button);
-    await site.see(form.refusal ?? "has changed since the page was loaded");
-    expect(await form.state()).toEqual(before);
-  });
+  // The other forms of a group share the code of its first.
+  testOutdated(GROUPS.flatMap((forms) => forms.slice(0, 1)));
 
   test("a reload through another node does not bring back an access key that has been deleted", async () => {
     await fillNewKey();

@@ -1,52 +1,21 @@
-import { createHash } from "node:crypto";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { hexOf, type Key } from "../../../src/core/key.ts";
-import { storeRandom } from "../../conformance/healing.ts";
-import { firstOrAll } from "../../support/long-run.ts";
+import { hexOf } from "../../../src/core/key.ts";
 import { whilePaused } from "../../support/processes/paused-workers.ts";
-import { fetchFile, type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
+import { fetchFile, type NodeProcess, until } from "../../support/processes/processes.ts";
 import {
-  bytesOfRecord,
-  DAMAGES_OF_RECORDS,
-  damageHeader,
-  findRecord,
-  type RecordAt,
-} from "../../support/storage/segment-records.ts";
+  cluster,
+  HEAL_MS,
+  holders,
+  quarantined,
+  store,
+  testScrubOfRecords,
+  useClusterWithSegments,
+  withoutCompaction,
+} from "../../support/storage/healing-segments.ts";
+import { DAMAGES_OF_RECORDS, damageHeader, findRecord, type RecordAt } from "../../support/storage/segment-records.ts";
 
-/** A scrub pass and the pause after it are shorter, even on a busy machine. */
-const HEAL_MS = 60_000;
-
-let cluster: ProcessCluster;
-beforeAll(async () => {
-  cluster = await ProcessCluster.start(4, {
-    CASK_REPLICATION: "3",
-    CASK_MAX_REPLICATION: "3",
-    CASK_TRIM_GRACE: "2",
-    CASK_RECONCILE_INTERVAL: "2",
-    CASK_SCRUB_RATE: "200MB",
-  });
-}, 60_000);
-afterAll(() => cluster.stop());
-
-async function isWhole(node: NodeProcess, key: Key): Promise<boolean> {
-  const bytes = await bytesOfRecord(node.root, key);
-  return bytes !== null && `sha1:${createHash("sha1").update(bytes).digest("hex")}` === key;
-}
-
-async function holders(key: Key): Promise<NodeProcess[]> {
-  const whole = await Promise.all(cluster.nodes.map((node) => isWhole(node, key)));
-  return cluster.nodes.filter((_, i) => whole[i]);
-}
-
-async function quarantined(node: NodeProcess, key: Key): Promise<boolean> {
-  return (await readdir(join(node.root, "quarantine"))).some((name) => name.startsWith(hexOf(key)));
-}
-
-const store = (size: number) => storeRandom(cluster, size);
-
-/** Earlier repairs leave garbage, so compaction could remove a segment while a test reads or damages it. */
-const withoutCompaction = (work: () => Promise<void>) => whilePaused("compaction", cluster.nodes, work);
+useClusterWithSegments();
 
 test("small blobs are in segments on all nodes, and none is a file", async () => {
   const key = await store(5_000);
@@ -54,27 +23,7 @@ test("small blobs are in segments on all nodes, and none is a file", async () =>
   for (const node of cluster.nodes) expect((await node.storedFiles()).join()).not.toContain(hexOf(key).slice(2));
 });
 
-test.each(firstOrAll(1, [2, 1]))(
-  "the scrub repairs every kind of damage on %i of three records, and moves corrupt replicas to quarantine",
-  async (times) => {
-    const damaged: Array<{ key: Key; nodes: NodeProcess[] }> = [];
-    await withoutCompaction(async () => {
-      for (const damage of Object.values(DAMAGES_OF_RECORDS)) {
-        for (const size of [700, 200_000]) {
-          const key = await store(size);
-          const nodes = (await holders(key)).slice(0, times);
-          for (const node of nodes) await damage(node.root, (await findRecord(node.root, key)) as RecordAt);
-          damaged.push({ key, nodes });
-        }
-      }
-    });
-    const areWhole = async () =>
-      (await Promise.all(damaged.map(({ key }) => holders(key)))).every((nodes) => nodes.length === 3);
-    await until("all blobs have three intact replicas again", areWhole, HEAL_MS);
-    for (const { key, nodes } of damaged) for (const node of nodes) expect(await quarantined(node, key)).toBe(true);
-  },
-  120_000,
-);
+testScrubOfRecords(2);
 
 test("a damaged record is repaired within 10 s after a GET, and one with a damaged header is written again", async () => {
   const key = await store(2_000);

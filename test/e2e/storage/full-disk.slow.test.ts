@@ -1,96 +1,12 @@
-import { appendFile, chmod, mkdir, rm, statfs, writeFile } from "node:fs/promises";
+import { chmod, statfs } from "node:fs/promises";
 import { join } from "node:path";
-import { firstOrAll, nightly } from "../../support/long-run.ts";
-import { fetchFile, ProcessCluster, post, SECRET, until } from "../../support/processes/processes.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
-import { makeImage, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
+import { ProcessCluster, post, SECRET, until } from "../../support/processes/processes.ts";
+import { folders, reason, testStartOnFullDisk } from "../../support/storage/full-disk-start.ts";
+import { makeImage, whileMounted } from "../../support/storage/loop-disk.ts";
 
-const reason = whyNoLoopDisk();
-if (reason) console.log(`full-disk: skipped, ${reason}`);
-
-const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-/** Uses up every free block. */
-async function fill(file: string): Promise<void> {
-  for (let bytes = 2 ** 24; bytes >= 512;) {
-    try {
-      await appendFile(file, Buffer.alloc(bytes));
-    } catch (error) {
-      expect(error).toMatchObject({ code: "ENOSPC" });
-      bytes /= 2;
-    }
-  }
-}
-
-(reason ? test.skip : test).each(firstOrAll(1, ["kill", "stop"] as const))(
-  "a node starts on a full disk after a %s, and serves its blobs and files",
-  async (end) => {
-    const folder = await folders.make();
-    const image = join(folder, "image");
-    const mounted = join(folder, "mounted");
-    await makeImage(image, 100 * 2 ** 20);
-    await whileMounted(image, mounted, async () => {
-      await chmod(mounted, 0o755);
-      const cluster = await ProcessCluster.prepare(1, { CASK_DISK_BACKEND_ROOT: join(mounted, "root") });
-      const node = cluster.node(0);
-      const isUp = () => until("the node listens", async () => (await fetch(`${node.url}/healthz`)).ok);
-      try {
-        node.start();
-        await isUp();
-        const bytes = Buffer.from("stored before the disk was full");
-        const { key } = await post(node, bytes);
-        const put = () => fetch(`${node.url}/files/docs/a`, { method: "PUT", body: "a file" });
-        expect((await put()).status).toBe(201);
-        await node[end]();
-        await fill(join(mounted, "filler"));
-        node.start();
-        await isUp();
-        expect((await fetchFile(node, key)).bytes.equals(bytes)).toBe(true);
-        expect(await post(node, Buffer.from("too much"))).toMatchObject({ status: 507, error: { code: "NO_SPACE" } });
-        expect(await (await fetch(`${node.url}/files/docs/a`)).text()).toBe("a file");
-        await rm(join(mounted, "filler"));
-        await until("the node accepts files again", async () => (await put()).status === 200);
-      } finally {
-        await cluster.stop();
-      }
-    });
-  },
-  60_000,
-);
-
-nightly(reason ? test.skip : test)(
-  "a node whose disk has free bytes but no free inodes says so, and recovers",
-  async () => {
-    const folder = await folders.make();
-    const image = join(folder, "image");
-    const mounted = join(folder, "mounted");
-    await makeImage(image, 500 * 2 ** 20, ["-N", "2000"]);
-    await whileMounted(image, mounted, async () => {
-      await chmod(mounted, 0o755);
-      const cluster = await ProcessCluster.prepare(1, {
-        CASK_DISK_BACKEND_ROOT: join(mounted, "root"),
-        CASK_KEEP_FREE: "10MiB",
-      });
-      const node = cluster.node(0);
-      const reasonOf = async () => (await node.status()).node.read_only_because;
-      try {
-        node.start();
-        await until("the node listens", async () => (await fetch(`${node.url}/healthz`)).ok);
-        const fillers = join(mounted, "fillers");
-        await mkdir(fillers);
-        for (let i = 0; (await statfs(mounted)).ffree > 0; i++) await writeFile(join(fillers, String(i)), "");
-        expect(await post(node, Buffer.alloc(10_000_000))).toMatchObject({ status: 507 });
-        await until("the node is read-only", async () => /no free inodes/.test((await reasonOf()) ?? ""));
-        await rm(fillers, { recursive: true });
-        await until("the node accepts blobs again", async () => (await reasonOf()) === null);
-      } finally {
-        await cluster.stop();
-      }
-    });
-  },
-  60_000,
-);
+testStartOnFullDisk("kill");
 
 (reason ? test.skip : test)(
   "an operator frees the space of deleted files at once, as the refusal of an upload advises",

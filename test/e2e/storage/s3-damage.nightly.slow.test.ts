@@ -2,7 +2,7 @@ import { readdir } from "node:fs/promises";
 import path from "node:path";
 import { hexOf, isKey, type Key } from "../../../src/core/key.ts";
 import { S3Layout } from "../../../src/dht/storage/s3/layout.ts";
-import { HEAL_MS, type HealingCluster, healsDamage } from "../../conformance/healing.ts";
+import { HEAL_MS, type HealingCluster, healsDamage, scrubHealsDamage } from "../../conformance/healing.ts";
 import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
 import { BEST_S3, objectNames, putObject, type S3Server, s3Settings } from "../../support/s3/s3-server.ts";
 import { filePlace } from "../../support/storage/replica-places.ts";
@@ -65,6 +65,7 @@ function made(): HealingCluster {
   };
 }
 
+scrubHealsDamage(made, 1);
 healsDamage(made);
 
 test("unrecognised objects are counted, not changed, and cause no errors", async () => {

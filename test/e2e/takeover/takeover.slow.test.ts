@@ -1,5 +1,4 @@
 import { execFileSync } from "node:child_process";
-import { hash } from "node:crypto";
 import * as fs from "node:fs";
 import { Agent } from "node:https";
 import { dirname, join } from "node:path";
@@ -14,50 +13,32 @@ import { startNode } from "../../../src/server/node/start-node.ts";
 import { allow, deny, policy } from "../../support/access/policies.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { spyLog } from "../../support/fakes/stub.ts";
-import { nightly } from "../../support/long-run.ts";
 import { Authority } from "../../support/processes/certificates.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { until } from "../../support/processes/processes.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
-import { fuzzVolume } from "../../support/takeover/fuzz.ts";
-import { allEncrypted, keyOf, noise, record, versionsOf, Writer, writeSample } from "../../support/takeover/sample.ts";
-import { CASK, hasMinio, MINIO, ROOT, Server, VARIABLES } from "../../support/takeover/server.ts";
+import { noise, record, versionsOf, Writer } from "../../support/takeover/sample.ts";
+import { CASK, MINIO, Server, VARIABLES } from "../../support/takeover/server.ts";
+import {
+  at,
+  check,
+  contentOf,
+  expectMinioCompat,
+  filesIn,
+  folders,
+  newFolder,
+  original,
+  sample,
+  statusOf,
+  useMinioVolume,
+  volume,
+} from "../../support/takeover/volume-site.ts";
 
-const isPossible = hasMinio();
-if (!isPossible) console.log("the takeover of real volumes is skipped: minio is not installed");
-const check = isPossible ? test : test.skip;
 jest.setTimeout(180_000);
 
 const PARTIAL = { CASK_TAKEOVER_PARTIAL: "true" };
 const SECRET = { CASK_CLUSTER_SECRET: "a secret for tests" };
 
-const folders = new TemporaryFolders();
-const newFolder = async () => join(await folders.make(), "data");
-let original = "";
-let volume = "";
-let sample: Awaited<ReturnType<typeof writeSample>>;
-
-beforeAll(async () => {
-  original = await newFolder();
-  sample = await writeSample(original);
-});
-beforeEach(async () => {
-  volume = await newFolder();
-  fs.cpSync(original, volume, { recursive: true });
-});
-afterEach(async () => {
-  await Server.stopAll();
-  fs.rmSync(dirname(volume), { recursive: true });
-});
-afterAll(() => folders.removeAll());
-
-const at = (name: string) => join(volume, name);
-const filesIn = (folder: string) =>
-  (fs.readdirSync(folder, { recursive: true }) as string[]).filter((name) => fs.statSync(join(folder, name)).isFile());
-const contentOf = (folder: string) =>
-  Object.fromEntries(filesIn(folder).map((name) => [name, hash("sha1", fs.readFileSync(join(folder, name)))]));
-const statusOf = async (cask: Server, path: string, name: string | null = ROOT.name) =>
-  (await cask.send(`GET ${path}`, "", {}, name ? keyOf(name) : null)).status;
+useMinioVolume();
 
 function flipLastBit(file: string): void {
   const bytes = fs.readFileSync(file);
@@ -73,13 +54,6 @@ async function refusalWith(exitCode: number, env = {}, ...flags: string[]): Prom
   expect(cask.child.exitCode).toBe(exitCode);
   await cask.exited;
   return cask.output;
-}
-
-async function expectMinioCompat(cask: Server): Promise<void> {
-  await cask.send("PUT /fresh");
-  await cask.send("PUT /fresh//a", "a", { "x-amz-acl": "public-read" });
-  expect(await statusOf(cask, "/fresh/a")).toBe(200);
-  expect(await statusOf(cask, "/fresh/a", null)).toBe(403);
 }
 
 /** Begins a takeover in this process, so that a test can act between its steps. */
@@ -107,53 +81,6 @@ check("clients see what MinIO showed, and MinIO's files stay unchanged", async (
   await cask.stop();
   const ofMinio = Object.entries(contentOf(volume)).filter(([name]) => !name.startsWith(".cask"));
   expect(Object.fromEntries(ofMinio)).toEqual(contentOf(original));
-});
-
-nightly(check)("a backup restores version ids and MinIO's behaviour, and exports the uploaded bytes", async () => {
-  const first = await Server.start(CASK, volume);
-  const backup = await newFolder();
-  const exported = await newFolder();
-  await first.cask("backup", backup);
-  await first.stop();
-  await first.cask("restore", backup, "--to", exported);
-  const objects = [...sample.uploaded].filter(([path]) => !path.endsWith("/"));
-  expect(contentOf(exported)).toMatchObject(
-    Object.fromEntries(objects.map(([path, bytes]) => [path, hash("sha1", bytes)])),
-  );
-  const second = await Server.start(CASK, await newFolder());
-  await second.cask("restore", backup, "--keys");
-  expect(await record(second)).toEqual(allEncrypted(sample.seen));
-  await expectMinioCompat(second);
-});
-
-nightly(check)("drives that are added later serve everything without the first one", async () => {
-  await (await Server.start(CASK, volume)).stop();
-  const added = [await folders.make(), await folders.make()];
-  const grown = await Server.start(CASK, volume, {}, ...added);
-  await grown.cask("wait");
-  await grown.stop();
-  fs.rmSync(volume, { recursive: true });
-  const rest = await Server.start(CASK, volume, {}, ...added);
-  await until("uploads work", async () => (await statusOf(rest, "/minio/health/cluster", null)) === 200);
-  expect(await versionsOf(rest, "history")).toEqual((sample.seen["history"] as { versions: unknown }).versions);
-  await expectMinioCompat(rest);
-});
-
-nightly(check)("a metadata rebuild keeps the ids and the order of imported versions", async () => {
-  const first = await Server.start(CASK, volume);
-  const before = await versionsOf(first, "history");
-  await first.stop();
-  for (const name of filesIn(volume)) if (name.startsWith(".cask/files.sqlite")) fs.rmSync(at(name));
-  const cask = await Server.start(CASK, volume);
-  await cask.send("PUT /history");
-  await cask.s3.putBucketVersioning({ Bucket: "history", VersioningConfiguration: { Status: "Enabled" } });
-  await (
-    await fetch(`${cask.consoleUrl}/files-found/`, {
-      method: "POST",
-      headers: { authorization: `Bearer ${ROOT.secret}` },
-    })
-  ).text();
-  expect(await versionsOf(cask, "history")).toEqual(before);
 });
 
 check("MinIO can come back, and cask refuses to choose once MinIO has written", async () => {
@@ -204,14 +131,6 @@ check("a MinIO that writes during the copy stops the start, and the outdated cop
   fs.writeFileSync(at(".cask/notes.txt"), "");
   expect(await record(await Server.start(CASK, volume))).toEqual(seen);
   expect(fs.existsSync(at(".cask/notes.txt"))).toBe(true);
-});
-
-nightly(check)("in a pod, the copy waits if MinIO has just written to the volume", async () => {
-  const cask = await Server.launch(CASK, volume, { KUBERNETES_SERVICE_HOST: "127.0.0.1" });
-  await until("it says why it waits", async () => cask.output.includes("strategy: Recreate"), 60_000);
-  expect(fs.existsSync(at(".cask"))).toBe(false);
-  await cask.stop();
-  expect(await cask.exited).toBe(0);
 });
 
 check("the status reports a MinIO that runs after the takeover, until its files are moved away", async () => {
@@ -344,7 +263,3 @@ check(
     expect((await cask.s3.listMultipartUploads({ Bucket: "docs" })).Uploads).toBeUndefined();
   },
 );
-
-nightly(check)("mutated files give an error or the right bytes", async () => {
-  expect((await fuzzVolume(volume, 1, 450)).errors).toBeGreaterThan(200);
-});

@@ -58,14 +58,16 @@ const BANS: readonly Ban[] = [
 ];
 
 const FORBIDDEN_NAMES = /(^|\/)((utils?|helpers?|common|misc|[a-z-]*manager)(\.ts|\/)|index\.ts)/;
+const RUN_SWITCH = /LONG_RUN|NIGHTLY|\b(nightly|firstOrAll)[(<]|\bprocess\.env(\.|\[")(CI|GITHUB_\w+|ALLOWED_SKIPS)\b/;
+const DESCRIBING_SWITCHES = ["test/support/rules/tidy-rules.ts", "test/tidy.test.ts"];
 const MAX_FUNCTION_LINES = 70;
 /** The formatter's width. It does not wrap comments. */
 const MAX_LINE_CHARS = 120;
 
-/** Checks what the linter cannot check in src/: forbidden calls, names, long functions and long comment lines. */
+/** Checks what the linter cannot: forbidden calls, names, long functions and comment lines, and switches in tests. */
 export function tidyViolations(files: readonly SourceFile[]): string[] {
   return files.flatMap((file) =>
-    [banned, badNames, longFunctions, longComments, unawaitedProperties].flatMap((rule) => rule(file)),
+    [banned, badNames, longFunctions, longComments, unawaitedProperties, runSwitches].flatMap((rule) => rule(file)),
   );
 }
 
@@ -117,6 +119,15 @@ function longComments({ path, text }: SourceFile): string[] {
 /** fast-check is asynchronous, so a test that does not wait for it passes whatever the property finds. */
 function unawaitedProperties({ path, text }: SourceFile): string[] {
   return text.split("\n").flatMap((line, i) => (/^\s*fc\.assert\(/.test(line) ? `${path}:${i + 1}: await it` : []));
+}
+
+/** A test that asks which run it is in can pass in CI without its hard cases. */
+function runSwitches({ path, text }: SourceFile): string[] {
+  if (!path.startsWith("test/") || DESCRIBING_SWITCHES.includes(path)) return [];
+  const advice = "only the file name decides when a test runs, so move the case to a *.nightly.slow.test.ts file";
+  return withoutComments(text)
+    .split("\n")
+    .flatMap((line, i) => (RUN_SWITCH.test(line) ? `${path}:${i + 1}: ${advice}` : []));
 }
 
 /** Keeps the line numbers. */

@@ -1,0 +1,4 @@
+import { testContinuedBackup, useReleasedData } from "../support/compatibility/released-fixtures.ts";
+
+useReleasedData();
+testContinuedBackup("plain");

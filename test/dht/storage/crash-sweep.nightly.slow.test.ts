@@ -1,0 +1,3 @@
+import { testCrashPoints } from "../../support/storage/crash-sample.ts";
+
+testCrashPoints(32);

@@ -1,0 +1,3 @@
+import { testRotationAndGrowth } from "../../support/machines/installation/rotation-and-growth.ts";
+
+testRotationAndGrowth("overlooked");

@@ -1,0 +1,7 @@
+import { folders, testUpgrade } from "../../support/machines/upgrade-test.ts";
+
+afterAll(() => folders.removeAll());
+
+const OLDER_RELEASES = ["0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0"] as const;
+
+describe.each(OLDER_RELEASES)("release %s", (release) => testUpgrade(release, { isRolling: false }));

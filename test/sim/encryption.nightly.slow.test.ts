@@ -1,0 +1,12 @@
+import { keyOf } from "../support/sim/names/encryption.ts";
+import { runNames } from "../support/sim/names/run-names.ts";
+import { settingsOf } from "../support/sim/run-seed.ts";
+
+test.each([4])(
+  "seed %i keeps encrypted files through faults, new keys and a wrong one",
+  async (seed) => {
+    const { oracle } = await runNames({ seed, settings: { ...settingsOf(seed), encryptionKeys: [keyOf("first")] } });
+    expect(oracle.breaches).toEqual([]);
+  },
+  240_000,
+);
