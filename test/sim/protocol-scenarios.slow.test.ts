@@ -8,11 +8,6 @@ test.each(Object.keys(STAGED) as (keyof typeof STAGED)[])("%s", async (name) => 
   expect(await runStaged(name)).toBeNull();
 });
 
-// protocol.slow.test.ts and the nightly files run more.
-test("each name is linearizable under the faults of seed 1", async () => {
-  expect((await runSchedule(1)).problem).toBeNull();
-});
-
 test("drained voters can be destroyed without loss or outage (seed 1)", async () => {
   expect((await runWithDrains(1)).problem).toBeNull();
 });

@@ -3,7 +3,7 @@ import { runWithZones } from "../support/sim/protocol/zones.ts";
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
 
-test.each([4, 5, 6, 7, 8, 9, 10, 11])("each name is linearizable under the faults of seed %i", async (seed) => {
+test.each([1, 2, 4, 5, 6, 7, 8, 9, 10, 11])("each name is linearizable under the faults of seed %i", async (seed) => {
   expect((await runSchedule(seed)).problem).toBeNull();
 });
 

@@ -4,4 +4,4 @@ afterAll(() => folders.removeAll());
 
 const OLDER_RELEASES = ["0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0"] as const;
 
-describe.each(OLDER_RELEASES)("release %s", (release) => testUpgrade(release, { isRolling: false }));
+for (const release of OLDER_RELEASES) testUpgrade(release, { isRolling: false });

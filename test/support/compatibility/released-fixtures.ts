@@ -18,8 +18,13 @@ export function useReleasedData(): void {
   });
 }
 
+const decoded = new Map<string, ReleasedData>();
+
 export function dataOf(release: string): ReleasedData {
-  return JSON.parse(brotliDecompressSync(readFileSync(fixtureOf(release, "data.json.br"))).toString());
+  const decode = () => JSON.parse(brotliDecompressSync(readFileSync(fixtureOf(release, "data.json.br"))).toString());
+  const data: ReleasedData = decoded.get(release) ?? decode();
+  decoded.set(release, data);
+  return data;
 }
 
 export async function unpacked(packed: PackedFolder): Promise<string> {
