@@ -19,11 +19,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "longest-keep",
     "a node removes bytes by its own CASK_FILES_KEEP",
-    [
-      "model/objects/gc/garbage-collector.ts",
-      "Math.max(this.options.keepMs, replicator.othersKeepMs)",
-      "this.options.keepMs",
-    ],
+    ["model/objects/gc/garbage-collector.ts", "Math.max(keepMs, replicator.othersKeepMs)", "keepMs"],
   ],
   [
     "birth",
