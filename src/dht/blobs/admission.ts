@@ -6,7 +6,7 @@ import type { WriteState } from "../replica/write-state.ts";
 
 export interface AdmissionOptions {
   readonly view: () => ClusterView;
-  readonly writes: Pick<WriteState, "admit" | "isLow" | "makeRoom" | "reason">;
+  readonly writes: Pick<WriteState, "admit" | "isLow" | "makeRoom" | "reason" | "unlessHanging">;
   /** Objects must have replicas in two zones, if the cluster has two (CASK_NAMES_QUORUM=majority). */
   readonly needsTwoZones?: boolean;
 }

@@ -100,7 +100,7 @@ export class Put {
     const syncsEarly = Boolean(upload.isCopy || upload.isStandalone);
     const { sizeBytes = 0 } = upload;
     const takeTurn = isSmall(sizeBytes) ? undefined : this.turns.begin(sizeBytes);
-    const staging = { backend, syncsEarly, takeTurn };
+    const staging = { backend, syncsEarly, takeTurn, writes: this.options.writes };
     const read = () => {
       if (encode) return receiveUpload({ ...encode(maxBytes), ...staging, maxBytes: Number.POSITIVE_INFINITY });
       return receiveUpload({ ...upload, ...staging, maxBytes });

@@ -13,6 +13,7 @@ import { endsWithFooter, tailOf } from "./footer.ts";
 import { digestOfFingerprints, encodeFingerprints } from "./stored-fingerprints.ts";
 import type { TakeTurn } from "./upload-turns.ts";
 import { isSmall } from "./verify.ts";
+import type { WriteState } from "./write-state.ts";
 
 /** A complete, hashed upload, which is sent to all owners from the stage of the local backend. */
 export interface StagedUpload {
@@ -50,6 +51,8 @@ export type StageUploadOptions = ReceivedUpload & {
   readonly backend: Pick<Backend, "stage">;
   readonly maxBytes: number;
   readonly syncsEarly?: boolean;
+  /** Ends the upload if the disk hangs. Other nodes have their own timeouts, but a client would wait for ever. */
+  readonly writes?: Pick<WriteState, "unlessHanging">;
   /** Only for a large upload from a client. */
   readonly takeTurn?: TakeTurn | undefined;
 };
@@ -102,7 +105,11 @@ async function receiveWhole(
 }
 
 async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBody): Promise<ReceivedBody> {
-  const stage = await options.backend.stage(options.sizeBytes);
+  const beginning = options.backend.stage(options.sizeBytes);
+  const stage = await unlessHanging(beginning, options).catch((error: unknown) => {
+    beginning.then((late) => late.abort()).catch(() => undefined);
+    throw error;
+  });
   if (options.syncsEarly) stage.syncEarly?.();
   const mayBeLarge = options.sizeBytes === undefined || !isSmall(options.sizeBytes);
   // A node that only receives replicas has little else to do, and saves the memory of the threads.
@@ -112,7 +119,7 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
     return stage.abort();
   };
   const fail = async (error: unknown): Promise<never> => {
-    await release();
+    await unlessHanging(release(), options).catch(() => undefined); // it waits for the write that may hang
     throw error;
   };
   const blocks = mayBeLarge && stage.setFingerprints ? new BlockFingerprints(Number.POSITIVE_INFINITY) : null;
@@ -127,7 +134,7 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
   const seal = async (footer?: Uint8Array) => {
     if (footer) {
       blocks?.add(footer);
-      await Promise.all([hasher.update(footer), stage.write(footer)]);
+      await Promise.all([hasher.update(footer), unlessHanging(stage.write(footer), options)]);
     }
     const key = keyOfHex(await hasher.digest());
     const fingerprintsDigest = blocks && !isSmall(stage.sizeBytes) ? keepFingerprints(key, stage, blocks) : undefined;
@@ -190,8 +197,9 @@ async function fill(
   stage: Stage,
   chunks: AsyncIterable<Uint8Array>,
   { hasher, blocks }: { readonly hasher: RunningHash | null; readonly blocks: BlockFingerprints | null },
-  { maxBytes, complete, takeTurn }: BesidesBody,
+  options: BesidesBody,
 ) {
+  const { maxBytes, complete, takeTurn } = options;
   let tail: Uint8Array = Buffer.alloc(0);
   let receivedBytes = 0;
   let writing: Promise<void> | undefined;
@@ -204,7 +212,7 @@ async function fill(
       if (writing) await Promise.all([writing, hashing]);
       const endTurn = takeTurn && (await takeTurn(chunk.length));
       tail = tailOf(tail, chunk); // before the chunk is released
-      writing = writeAndRecycle(stage, chunk);
+      writing = unlessHanging(writeAndRecycle(stage, chunk), options);
       writing.catch(() => undefined); // the next await of it rejects
       hashing = hasher?.update(chunk);
       hashing?.catch(() => undefined);
@@ -218,6 +226,10 @@ async function fill(
     await writing?.catch(() => undefined);
     throw error;
   }
+}
+
+function unlessHanging<T>(step: Promise<T>, { writes }: BesidesBody): Promise<T> {
+  return writes ? writes.unlessHanging(step) : step;
 }
 
 async function writeAndRecycle(stage: Stage, chunk: Uint8Array): Promise<void> {

@@ -54,34 +54,55 @@ export async function* inBuffers(
   chunks: AsyncIterable<Uint8Array>,
   { chunksAreOwn = false, decode = (chunk) => [chunk], pool = LARGE_BUFFERS }: InBuffersOptions = {},
 ): AsyncGenerator<Uint8Array> {
-  let writer = null as BufferWriter | null;
-  /** Yields each buffer that becomes full, and the rest of `piece` if no other is free. */
-  function* collect(piece: Uint8Array): Generator<Uint8Array> {
-    for (let at = 0; at < piece.length;) {
-      writer ??= pool.take();
-      if (!writer) return yield piece.subarray(at);
-      const part = piece.subarray(at, at + writer.freeBytes);
-      writer.append(part);
-      at += part.length;
-      if (writer.freeBytes > 0) continue;
-      yield writer.seal();
-      writer = null;
-    }
-  }
+  const collector = new ChunkCollector(pool);
   try {
     for await (const chunk of chunks) {
       let isPassedOn = false;
       for (const piece of decode(chunk)) {
-        for (const bytes of collect(piece)) {
+        for (const bytes of collector.add(piece)) {
           isPassedOn ||= bytes.buffer === chunk.buffer;
           yield bytes;
         }
       }
       if (chunksAreOwn && !isPassedOn) freeAlone(chunk);
     }
-    if (writer) yield writer.seal();
+    yield* collector.end();
   } finally {
-    writer?.discard();
+    collector.discard();
+  }
+}
+
+/** Copies chunks into pooled buffers. The caller must release what it gets, and call `discard` at the end. */
+export class ChunkCollector {
+  private readonly pool: BufferPool;
+  private writer: BufferWriter | null = null;
+
+  constructor(pool: BufferPool) {
+    this.pool = pool;
+  }
+
+  /** Yields each buffer that becomes full, and the rest of `piece` if no other is free. */
+  *add(piece: Uint8Array): Generator<Uint8Array> {
+    for (let at = 0; at < piece.length;) {
+      this.writer ??= this.pool.take();
+      if (!this.writer) return yield piece.subarray(at);
+      const part = piece.subarray(at, at + this.writer.freeBytes);
+      this.writer.append(part);
+      at += part.length;
+      if (this.writer.freeBytes === 0) yield* this.end();
+    }
+  }
+
+  /** Returns the buffer that is being filled, if there is one. */
+  end(): Uint8Array[] {
+    const { writer } = this;
+    this.writer = null;
+    return writer ? [writer.seal()] : [];
+  }
+
+  discard(): void {
+    this.writer?.discard();
+    this.writer = null;
   }
 }
 

@@ -33,6 +33,9 @@ const SPACE_LOOK_MAX_AGE_MS = 1_000;
 const WRITE_TRUSTED_MS = 1_000;
 const TEST_WAIT_MS = 200;
 
+/** A step of staging that takes this long causes a test write. */
+export const SLOW_STEP_MS = 1_000;
+
 const LACK_REMEMBERED_MS = 60_000;
 
 /** The metadata of an upload usually follows its replica within this time. */
@@ -66,6 +69,7 @@ export class WriteState {
   isLow = false;
   isHanging = false;
   private readonly options: WriteStateOptions;
+  private readonly failureListeners: Array<() => void> = [];
   private measuredShortage: Shortage | undefined;
   private tooLargeMs = Number.NEGATIVE_INFINITY;
   private space: Space = { freeBytes: null, totalBytes: null };
@@ -301,6 +305,24 @@ export class WriteState {
     }
   }
 
+  /**
+   * For a step of staging an upload. On a busy disk it may take long, so it has no time limit of its own. But if it is
+   * slow, a test write follows, and once that hangs too, this rejects with STORAGE_FAILED. The step continues.
+   */
+  unlessHanging<T>(step: Promise<T>): Promise<T> {
+    const { clock } = this.options;
+    const lastHopeMs = () => {
+      void this.probe(true);
+      return this.isHanging ? Number.NEGATIVE_INFINITY : clock.nowMs();
+    };
+    return withTimeout(clock, SLOW_STEP_MS, step, () => late("complete a write"), lastHopeMs);
+  }
+
+  /** Calls `listener` whenever the drive begins to fail or hang. */
+  onFailure(listener: () => void): void {
+    this.failureListeners.push(listener);
+  }
+
   /** Must be called every few seconds. */
   async check(): Promise<void> {
     await this.look(0);
@@ -394,6 +416,7 @@ export class WriteState {
     const { log } = this.options;
     if (failure !== null && before === null) {
       log.error({}, `read-only until a write succeeds: ${failure}`);
+      for (const listener of this.failureListeners) listener();
     }
     if (failure === null && before !== null) log.info({}, "writes succeed again: this node accepts new blobs");
   }

@@ -383,6 +383,12 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
     fastPath,
     onStop: () => dashboard.stop(),
   });
+  const s3Server = serve("CASK_S3_API_PORT", address?.wrapS3(s3, refusesUploads) ?? s3, config.CASK_S3_API_HOST);
+  // New connections reach another drive's node. Each one in a client's pool would cost it an upload and a long wait.
+  status.writes.onFailure(() => {
+    if (address) s3Server?.releaseClients();
+    if (address?.isOwn) main.releaseClients();
+  });
   return {
     dashboard,
     contexts,
@@ -390,6 +396,6 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
     main,
     driveListener: driveListenerOf(parts, main),
     cockatiel: serve("CASK_COCKATIEL_PORT", wrapped("cockatiel", cockatielHandler)),
-    s3: serve("CASK_S3_API_PORT", address?.wrapS3(s3, refusesUploads) ?? s3, config.CASK_S3_API_HOST),
+    s3: s3Server,
   };
 }

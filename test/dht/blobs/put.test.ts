@@ -47,6 +47,7 @@ function setUp({
       isLow,
       reason: null,
       makeRoom: async () => undefined,
+      unlessHanging: (step) => step,
       admit: async () => {
         if (noRoom) throw new CaskError("NO_SPACE", "no room");
       },

@@ -69,7 +69,7 @@ export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false 
       ...IDLE.put,
       ...forBlobs,
       backend: new MemoryBackend(parts.random),
-      writes: { admit: jest.fn(), makeRoom: jest.fn() },
+      writes: { admit: jest.fn(), makeRoom: jest.fn(), unlessHanging: (step: unknown) => step },
       maxUploadBytes: 1_000,
       onUnderReplicated: jest.fn(),
     }),

@@ -65,6 +65,13 @@ export class PipelinedRequests {
     return isAnswered && this.answeredBytes.get(socket) === socket.bytesRead;
   }
 
+  /** Closes the connection if it is at rest, or else after its response, unless that has begun. */
+  closeSoon(socket: Socket): void {
+    const response = this.current.get(socket);
+    if (response) response.shouldKeepAlive = false;
+    else if (this.isAtRest(socket)) socket.destroy();
+  }
+
   private begin(socket: Socket, request: IncomingMessage, response: ServerResponse): void {
     this.current.set(socket, response);
     response.once("close", () => this.next(socket));

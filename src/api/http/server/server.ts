@@ -204,6 +204,11 @@ export class HttpServer {
     if (this.server instanceof TlsServer) this.server.setSecureContext({ ...tls, ciphers: ciphers() });
   }
 
+  /** Makes all clients connect again for their next request. No request is cut off. */
+  releaseClients(): void {
+    for (const socket of this.sockets) this.turns.closeSoon(socket);
+  }
+
   /** Waits a limited time for active requests, then closes the rest. */
   async stop(): Promise<void> {
     const { clock } = this.options;

@@ -82,7 +82,7 @@ export async function readForm(req: IncomingMessage, options: ReadOptions): Prom
   // the bytes are counted before it gets them.
   async function* limited() {
     let sizeBytes = 0;
-    for await (const chunk of receivedChunks(req, options, reading.signal)) {
+    for await (const chunk of receivedChunks(req, options, { signal: reading.signal })) {
       const wasUsual = sizeBytes <= USUAL_FIELDS_BYTES;
       sizeBytes += chunk.length;
       yield chunk;

@@ -21,7 +21,7 @@ type Hold = () => Promise<Release> | undefined;
 export function lineAndBytesOf(req: IncomingMessage, options: ReadOptions): LineAndBytes {
   const reading = new AbortController();
   const hold = () => holdMemory(req, "body", LONG_LINE_BYTES, { cancel: (error) => reading.abort(error) });
-  return new LineAndBytes(receivedChunks(req, options, reading.signal), hold);
+  return new LineAndBytes(receivedChunks(req, options, { signal: reading.signal }), hold);
 }
 
 /** A body that begins with a line of text. Bytes follow. */

@@ -1,12 +1,14 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { finished } from "node:stream";
 import type { Clock } from "../../../core/async/clock.ts";
+import { withTimeout } from "../../../core/async/deadlines.ts";
 import { asCaskError, CaskError } from "../../../core/errors.ts";
 import { CACHED_UPLOAD_MAX_BYTES, KIB, SMALL_BODY_MAX_BYTES } from "../../../core/limits.ts";
 import { checkBufferGarbage } from "../../../core/memory/buffer-garbage.ts";
-import { freeAlone } from "../../../core/memory/buffer-pool.ts";
+import { type BufferPool, freeAlone, releaseBuffer } from "../../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../../core/memory/buffer-writer.ts";
 import { decodeDocument } from "../../../core/text.ts";
+import { ChunkCollector } from "../../../dht/replica/upload-buffers.ts";
 import { expectedMd5, md5Mismatch, md5Of } from "./content-md5.ts";
 import { holdMemory } from "./request-memory.ts";
 
@@ -208,6 +210,16 @@ export function discardUnreadBody(req: IncomingMessage, res: ServerResponse): vo
   });
 }
 
+interface ChunksOptions {
+  /** Its reason must be a CaskError. */
+  readonly signal?: AbortSignal;
+  /**
+   * Collects the chunks in these buffers, which the reader must release. It then wakes once for each buffer, and not
+   * for each TLS record of 16 KiB.
+   */
+  readonly pool?: BufferPool;
+}
+
 /**
  * Iterates over a request's body, with a time limit for each chunk instead of the whole. The request flows while the
  * reader keeps up: the stream's own iterator would stop and restart the socket for each chunk.
@@ -215,18 +227,24 @@ export function discardUnreadBody(req: IncomingMessage, res: ServerResponse): vo
 export async function* receivedChunks(
   req: IncomingMessage,
   { readTimeoutMs, clock, onChunk }: ReadOptions,
-  /** Its reason must be a CaskError. */
-  signal?: AbortSignal,
+  { signal, pool }: ChunksOptions = {},
 ): AsyncGenerator<Uint8Array> {
-  const queue: Buffer[] = [];
+  const queue: Uint8Array[] = [];
+  const collector = pool && new ChunkCollector(pool);
+  let heardMs = Number.NEGATIVE_INFINITY;
   let outcome: CaskError | "complete" | undefined;
   let wake: (() => void) | undefined;
   const onData = (chunk: Buffer) => {
     onChunk?.(chunk);
-    if (queue.push(chunk) > 1) req.pause();
+    heardMs = clock.nowMs();
+    const ready = collector ? [...collector.add(chunk)] : [chunk];
+    if (ready.at(-1)?.buffer !== chunk.buffer) freeAlone(chunk);
+    if (ready.length === 0) return;
+    if (queue.push(...ready) > 1) req.pause();
     wake?.();
   };
   const end = (how: typeof outcome) => {
+    if (collector && how === "complete") queue.push(...collector.end());
     outcome ??= how;
     wake?.();
   };
@@ -238,20 +256,23 @@ export async function* receivedChunks(
   try {
     while (true) {
       if (outcome instanceof CaskError) throw outcome;
-      if (queue.length > 0) yield queue.shift() as Buffer;
+      if (queue.length > 0) yield queue.shift() as Uint8Array;
       else if (outcome) return;
       else {
-        const cancel = clock.timer(readTimeoutMs, () => end(stalled()));
-        await new Promise<void>((resolve) => {
+        const woken = new Promise<void>((resolve) => {
           wake = resolve;
           req.resume();
         });
-        cancel();
+        await withTimeout(clock, readTimeoutMs, woken, stalled, () => heardMs);
       }
     }
   } finally {
     detach();
-    for (const chunk of queue) freeAlone(chunk);
+    collector?.discard();
+    for (const chunk of queue) {
+      releaseBuffer(chunk);
+      freeAlone(chunk);
+    }
     req.off("data", onData).pause(); // the rest of a refused upload is discarded after the response
   }
 }
