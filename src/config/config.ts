@@ -49,13 +49,13 @@ const ROWS: Readonly<Record<string, Setting>> = SETTINGS;
 export const DISK_THREADS_COUNT = 8;
 
 /**
- * Must be called before the first asynchronous file access, when libuv reads the variable. Each other drive whose files
- * the node reads gets one more thread, which it keeps if it hangs.
+ * Must be called before the first asynchronous file access, when libuv reads the variable. `moreCount` threads are
+ * added for the other drives of the machine, which keep them if they hang.
  */
-export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_MAX_PROCS">, siblingCount = 0): void {
+export function setDiskThreads({ CASK_MAX_PROCS: threads }: Pick<Config, "CASK_MAX_PROCS">, moreCount = 0): void {
   const variables = processVariables();
   const ownCount = threads || Number(variables["UV_THREADPOOL_SIZE"]) || DISK_THREADS_COUNT;
-  variables["UV_THREADPOOL_SIZE"] = String(ownCount + siblingCount);
+  variables["UV_THREADPOOL_SIZE"] = String(ownCount + moreCount);
 }
 
 /** Throws BAD_CONFIG if a file of `node --env-file` has ambiguous lines. */

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"io"
 	"log"
+	random "math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -28,6 +29,8 @@ type Job struct {
 	Steps                     []string
 	Clients, Count, SizeBytes int
 	Seconds                   float64
+	// If this is set, requests begin at random times with this mean rate, however long the earlier ones take.
+	PerSecond float64
 	// The stored objects have this prefix. Reads begin at the object with the number First.
 	Prefix string
 	First  int
@@ -72,6 +75,16 @@ func check(err error) {
 	}
 }
 
+// arrive sends the times of a Poisson process, which are the same for each server.
+func arrive(job Job, begin time.Time, arrivals chan<- time.Time) {
+	gaps := random.New(random.NewPCG(1, 1))
+	for seconds := 0.0; seconds < job.Seconds; seconds += gaps.ExpFloat64() / job.PerSecond {
+		time.Sleep(time.Until(begin.Add(time.Duration(seconds * float64(time.Second)))))
+		arrivals <- time.Now()
+	}
+	close(arrivals)
+}
+
 func main() {
 	var job Job
 	check(json.Unmarshal([]byte(os.Args[1]), &job))
@@ -79,6 +92,10 @@ func main() {
 	rand.Read(body)
 	latencies, begin := make([][]int64, job.Clients), time.Now()
 	var running sync.WaitGroup
+	arrivals := make(chan time.Time, 1<<16)
+	if job.PerSecond > 0 {
+		go arrive(job, begin, arrivals)
+	}
 	for id := range job.Clients {
 		options := minio.Options{Creds: credentials.NewEnvMinio(), Region: "us-east-1", MaxRetries: 1, Secure: job.Secure}
 		core, err := minio.NewCore(job.Addresses[id%len(job.Addresses)], &options)
@@ -90,7 +107,13 @@ func main() {
 		running.Go(func() {
 			for turn := 0; ; turn++ {
 				step, number, before := job.Steps[(id+turn)%len(job.Steps)], id+turn*job.Clients, time.Now()
-				if before.Sub(begin).Seconds() >= job.Seconds && (step != "fill" || number >= job.Count) {
+				if job.PerSecond > 0 {
+					arrived, isOpen := <-arrivals
+					if !isOpen {
+						return
+					}
+					before = arrived
+				} else if before.Sub(begin).Seconds() >= job.Seconds && (step != "fill" || number >= job.Count) {
 					return
 				}
 				check(c.do(step, job.Prefix+strconv.Itoa((job.First+number)%job.Count)))

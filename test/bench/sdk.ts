@@ -14,7 +14,7 @@ import { until } from "../support/processes/processes.ts";
 import { medianOf } from "./report.ts";
 import { buildClient, MIXED_STEPS } from "./sdk-client.ts";
 import { type Server, serverOf } from "./servers.ts";
-import { buildsIn, isChosen, takeTurns } from "./turns.ts";
+import { buildsIn, isChosen, isNamed, takeTurns } from "./turns.ts";
 import { cpuSeconds, type Round } from "./wrk.ts";
 
 const CLIENTS_COUNT = 20;
@@ -54,6 +54,9 @@ const WORKS = {
   copy: ["copy"],
 };
 
+/** Rows such as `drives-tls-put4k-at40` begin so many uploads in each second. They run only if they are named. */
+const FIXED_RATES = [10, 40, 200];
+
 type Size = (typeof SIZES)[number];
 
 const home = mkdtempSync(join(tmpdir(), "cask-bench-"));
@@ -90,7 +93,7 @@ function start(
     const flags = [`--address=${address}:${port}`, `--console-address=${address}:${port + 1}`];
     if (layout.hasTls) flags.push(`--certs-dir=${certificates}`);
     const [program = "", ...line] = [...(hosts?.prefix(i) ?? []), ...command, "server", ...drives, ...flags];
-    const env = { ...ENV, HOME: folder, ...(hosts && { CASK_GOSSIP_PORT: String(port + 5) }) };
+    const env = { ...ENV, HOME: folder, CASK_GOSSIP_PORT: String(port + 20) };
     return serverOf(name, `${scheme}://${address}:${port}`, spawn(program, line, { env, stdio: "ignore" }));
   });
 }
@@ -100,9 +103,10 @@ function pidsOf(servers: readonly Server[]): number[] {
   return [...parents, ...(String(spawnSync("pgrep", ["-P", parents.join()]).stdout).match(/\d+/g) ?? []).map(Number)];
 }
 
-function memoryOf(servers: readonly Server[], field: "VmRSS" | "VmHWM"): string {
+/** The proportional set size counts a page once, however many processes share it. */
+function memoryOf(servers: readonly Server[]): string {
   const kib = pidsOf(servers).map((pid) =>
-    Number.parseInt(readFileSync(`/proc/${pid}/status`, "utf8").split(`${field}:`)[1] ?? "", 10),
+    Number.parseInt(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8").split("Pss:")[1] ?? "", 10),
   );
   return `${servers[0]?.name} ${Math.round(kib.reduce((sum, each) => sum + each) / 1_024)} MiB`;
 }
@@ -112,6 +116,7 @@ async function load(
   steps: string[],
   size: Pick<Size, "sizeBytes" | "count">,
   wanted = 0,
+  perSecond = 0,
 ): Promise<Round> {
   client ??= buildClient(home);
   spawnSync("sync");
@@ -119,6 +124,7 @@ async function load(
     ...size,
     steps,
     seconds: wanted,
+    perSecond,
     clients: CLIENTS_COUNT,
     addresses: servers.map(({ url }) => new URL(url).host),
     secure: servers[0]?.url.startsWith("https:"),
@@ -151,14 +157,23 @@ function printCeiling(cask: readonly Round[] = [], minio: readonly Round[] = [])
 
 async function measure(layout: Layout, size: Size): Promise<void> {
   const { where, machineCount } = layout;
-  const rows = Object.entries(WORKS)
+  const pacedRows = FIXED_RATES.map((perSecond) => ({
+    name: `${layout.name}-put${size.suffix}-at${perSecond}`,
+    what: `put ${size.label}, ${perSecond} a second, ${where}`,
+    connections: CLIENTS_COUNT,
+    steps: WORKS.put,
+    perSecond,
+  }));
+  const loopRows = Object.entries(WORKS)
     .map(([work, steps]) => ({
       name: `${layout.name}-${work}${size.suffix}`,
       what: `${work} ${size.label}, ${where}`,
       connections: CLIENTS_COUNT,
       steps,
+      perSecond: 0,
     }))
     .filter((row) => isChosen(row) || isChosen({ ...row, name: layout.name }));
+  const rows = [...loopRows, ...pacedRows.filter(isNamed)];
   if (rows.length === 0) return;
   const obstacle = machineCount && whyNoNamespaces();
   if (obstacle) return console.log(`${where} are skipped: ${obstacle}`);
@@ -181,17 +196,20 @@ async function measure(layout: Layout, size: Size): Promise<void> {
         return Boolean(await load(servers, ["fill"], { sizeBytes: 1, count: CLIENTS_COUNT }));
       });
     }
-    const idle = sides.map(({ servers }) => memoryOf(servers, "VmRSS"));
+    const idle = sides.map(({ servers }) => memoryOf(servers));
     for (const { servers } of sides) await load(servers, ["fill"], size);
     for (const row of rows) {
       const rounds = await takeTurns(
         row,
-        sides.map(({ name, servers }) => ({ name, turn: (seconds) => load(servers, row.steps, size, seconds) })),
+        sides.map(({ name, servers }) => ({
+          name,
+          turn: (seconds) => load(servers, row.steps, size, seconds, row.perSecond),
+        })),
       );
       if (layout.name === "sdk" && sides.at(-1)?.name === "MinIO") printCeiling(rounds[0], rounds.at(-1));
     }
     console.log(
-      `\nmemory at the start: ${idle.join(", ")}; peak: ${sides.map(({ servers }) => memoryOf(servers, "VmHWM")).join(", ")}`,
+      `\nmemory at the start: ${idle.join(", ")}; at the end: ${sides.map(({ servers }) => memoryOf(servers)).join(", ")}`,
     );
   } finally {
     await Promise.all(sides.flatMap(({ servers }) => servers.map((server) => server.stop())));

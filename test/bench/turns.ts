@@ -27,8 +27,12 @@ export interface Turn {
   turn(seconds: number): Promise<Round>;
 }
 
-export function isChosen({ name }: Row): boolean {
-  return !options.only || options.only.split(",").includes(name);
+export function isNamed({ name }: Row): boolean {
+  return options.only?.split(",").includes(name) ?? false;
+}
+
+export function isChosen(row: Row): boolean {
+  return !options.only || isNamed(row);
 }
 
 export function buildsIn(folder: string): NodeOptions[] {

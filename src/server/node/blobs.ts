@@ -42,16 +42,9 @@ export async function buildBlobs(options: BlobsOptions) {
   const view = () => cluster.view();
   const cache = new BlobCache(config.CASK_CACHE_BYTES);
   const readRepair = new ReadRepair(queue, clock);
-  // A download that overlaps a clean-up must not put a collected blob back into the cache, which would keep serving it.
-  const cacheOfDownloads = {
-    get: (key: Key) => cache.get(key),
-    put(key: Key, bytes: Buffer) {
-      if (endsWithFooter(bytes) || localPeer.knownTombstone(key) === null) cache.put(key, bytes);
-    },
-  };
   const get = new Get({
     view,
-    cache: cacheOfDownloads,
+    cache: cacheOfDownloads(cache, localPeer),
     readOwn: (key, ms, fingerprint) => localPeer.tryReadSmall(key, ms, undefined, fingerprint),
     mayBeHere: (key) => backend.mayBeHere(key),
     siblings: siblingDrives && new SiblingReplicas(siblingDrives, log),
@@ -106,4 +99,14 @@ export async function buildBlobs(options: BlobsOptions) {
     clock,
   });
   return { cache, get, put, removeReplica, journal, vouchServer, slowPeers, lateUploads, twins, twinsWorker };
+}
+
+/** A download that overlaps a clean-up must not put a collected blob back into the cache, which would serve it on. */
+function cacheOfDownloads(cache: BlobCache, localPeer: Replicas["localPeer"]) {
+  return {
+    get: (key: Key) => cache.get(key),
+    put(key: Key, bytes: Buffer) {
+      if (endsWithFooter(bytes) || localPeer.knownTombstone(key) === null) cache.put(key, bytes);
+    },
+  };
 }

@@ -11,6 +11,7 @@ import { createLogger, LogRing } from "../../core/log.ts";
 import { withSourceLines } from "../../core/runtime/stack-traces.ts";
 import { shareWarnings } from "../../core/system/network-share.ts";
 import { RefusedAsDuplicate } from "../../dht/cluster/duplicate-marker.ts";
+import { siblingThreadCount } from "../../dht/storage/disk/sibling-calls.ts";
 import { EXIT, exitCodeOfRefusal } from "./exit-codes.ts";
 import { type Machine, thisMachine } from "./machine.ts";
 import { fitHeap, fitProcess } from "./memory.ts";
@@ -33,7 +34,7 @@ const fromEnvironment = (): GivenSettings => ({ env: withLocalSecret(environment
 async function loadOrExit(read: () => GivenSettings, siblingCount: number) {
   try {
     const resolved = resolveSettings(read());
-    setDiskThreads(resolved.config, siblingCount);
+    setDiskThreads(resolved.config, siblingThreadCount(siblingCount));
     if (!resolved.isServer) await assertSafeFolders(resolved.config);
     return resolved;
   } catch (error) {

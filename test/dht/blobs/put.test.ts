@@ -179,7 +179,7 @@ function withSpies(reason: string | null = null) {
       view,
       backend,
       cache,
-      writes: { admit, reason, makeRoom: jest.fn() },
+      writes: { admit, reason, makeRoom: jest.fn(), unlessHanging: (step: unknown) => step },
       maxUploadBytes: 65_537,
       clock: new ManualClock(),
     }),

@@ -362,3 +362,41 @@ describe("has", () => {
     await expect(peer().has([KEY])).rejects.toMatchObject({ code: "PEER_FAILED" });
   });
 });
+
+describe("an upload whose file the other node may read", () => {
+  const sharedFile = { stagedBy: "http://first-drive", name: "0a1b", onProgress: jest.fn() };
+  const stored = { "x-cask-store": "volume", "x-cask-outcome": "stored" };
+
+  test("is named in place of a body, and interim responses count as progress", async () => {
+    other.handler = (_req, res) => {
+      res.writeProcessing();
+      answer(res, 201, stored);
+    };
+    expect(await peer().put(KEY, { ...source, sharedFile })).toEqual({ store: "volume", outcome: "stored" });
+    expect(requests).toHaveLength(1);
+    expect(requests[0]?.headers).toMatchObject({
+      "content-length": "0",
+      "x-cask-staged-by": "http://first-drive",
+      "x-cask-staged-name": "0a1b",
+      "x-cask-blob-size": String(BYTES.length),
+    });
+    expect(sharedFile.onProgress).toHaveBeenCalledTimes(2);
+  });
+
+  test("is sent if that node can't read it", async () => {
+    let received: Buffer | undefined;
+    other.handler = async (req, res) => {
+      if (req.headers["x-cask-staged-name"]) return error(res, 412, "PRECONDITION_FAILED");
+      received = await collect(req);
+      answer(res, 201, stored);
+    };
+    expect(await peer().put(KEY, { ...source, sharedFile })).toMatchObject({ outcome: "stored" });
+    expect(received).toEqual(BYTES);
+  });
+
+  test("is not sent to a node that is full", async () => {
+    other.handler = (_req, res) => error(res, 507, "NO_SPACE");
+    await expect(peer().put(KEY, { ...source, sharedFile })).rejects.toMatchObject({ code: "NO_SPACE" });
+    expect(requests).toHaveLength(1);
+  });
+});

@@ -5,6 +5,7 @@ import {
   COMMIT_TIMEOUT_MS,
   CONFLICT_READ_ONLY_MS,
   DISK_STALL_MS,
+  SLOW_STEP_MS,
   WriteState,
 } from "../../../src/dht/replica/write-state.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
@@ -438,4 +439,27 @@ test("an idle node finds a failed drive when it is asked, with at most one write
   await clock.advance(1_000);
   await watch.testDrive();
   expect(watch.isFailing).toBe(true);
+});
+
+describe("a step of staging", () => {
+  const never = () => new Promise<never>(() => undefined);
+
+  test("fails once a test write hangs too, and the node learns of the failure once", async () => {
+    const { clock, disk, watch } = setUp();
+    const onFailure = jest.fn();
+    watch.onFailure(onFailure);
+    disk.probe = never;
+    const outcome = watch.unlessHanging(never()).catch((error: unknown) => error);
+    await clock.advance(DISK_STALL_MS + 2 * SLOW_STEP_MS);
+    expect(await outcome).toMatchObject({ code: "STORAGE_FAILED" });
+    await clock.advance(DISK_STALL_MS);
+    expect(onFailure).toHaveBeenCalledTimes(1);
+  });
+
+  test("may take long on a disk that completes other writes", async () => {
+    const { clock, watch } = setUp();
+    const step = watch.unlessHanging(clock.sleep(4 * DISK_STALL_MS).then(() => "written"));
+    await clock.advance(4 * DISK_STALL_MS);
+    expect(await step).toBe("written");
+  });
 });

@@ -107,7 +107,8 @@ test("a segment is removed after its marker is durable", async () => {
 test("a batch and a segment are filled to their last byte", async () => {
   const on = disk();
   const writer = writerOn(on, 64 + 48 + 1_048_576);
-  await Promise.all([0, 524_240, 524_240, 0].map((bytes) => writer.append(blob(bytes))));
+  await writer.append(blob(0));
+  await Promise.all([524_240, 524_240, 0].map((bytes) => writer.append(blob(bytes))));
   await writer.close();
   await writer.close();
   expect(on.calls.join(" ")).toBe("create write datasync 1 write datasync 2 close create write datasync 1 close");

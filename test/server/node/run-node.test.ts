@@ -43,7 +43,7 @@ async function run() {
 test("a process prepares its threads, and logs the warnings about its settings", async () => {
   await run();
   expect([mockConfig.setDiskThreads, mockReadInThread, mockLog.warn].map(({ mock }) => mock.calls)).toEqual([
-    [[CONFIG]],
+    [[CONFIG, 0]],
     [[]],
     [[{}, "a warning"]],
   ]);

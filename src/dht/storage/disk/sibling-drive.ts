@@ -8,7 +8,7 @@ import type { FileHandle } from "node:fs/promises";
 import type { Clock } from "../../../core/async/clock.ts";
 import { CaskError } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
-import { MIB, READ_CHUNK_BYTES } from "../../../core/limits.ts";
+import { MIB, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../../core/limits.ts";
 import { memorySizes } from "../../../core/memory/budget.ts";
 import { BufferPool, releaseBuffer } from "../../../core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../../core/memory/byte-budget.ts";
@@ -19,7 +19,7 @@ import { isStagedName, Layout } from "../fs/layout.ts";
 import { readChunk, readRange } from "../fs/read-range.ts";
 import { isAbsent } from "../fs/storage-error.ts";
 import { READ_FLAGS, statOfFile } from "./blob-file.ts";
-import { OneCallAtATime } from "./one-call-at-a-time.ts";
+import { SiblingCalls, siblingThreads } from "./sibling-calls.ts";
 
 /** All methods may reject, also because the drive hangs. None of them waits for such a drive. */
 export interface SiblingDrive {
@@ -58,7 +58,9 @@ export function openSiblingDrives({ folders, files, clock }: SiblingDrivesOption
     readBudget: new ByteBudget(memorySizes().largeReadBytes / 2),
     copyBuffers: new BufferPool(MIB, () => memorySizes().streamBufferCount / 2, { aligned: true }),
   };
-  const open = (root: string) => new SiblingFolder(new Layout(root), files, new OneCallAtATime(root, clock), memory);
+  const threads = siblingThreads();
+  const open = (root: string) =>
+    new SiblingFolder(new Layout(root), files, new SiblingCalls(root, threads, clock), memory);
   return new Map(Object.entries(folders).map(([baseUrl, root]) => [baseUrl, open(root)]));
 }
 
@@ -66,10 +68,10 @@ export function openSiblingDrives({ folders, files, clock }: SiblingDrivesOption
 class SiblingFolder implements SiblingDrive {
   private readonly layout: Layout;
   private readonly files: SiblingDrivesOptions["files"];
-  private readonly calls: OneCallAtATime;
+  private readonly calls: SiblingCalls;
   private readonly memory: Memory;
 
-  constructor(layout: Layout, files: SiblingDrivesOptions["files"], calls: OneCallAtATime, memory: Memory) {
+  constructor(layout: Layout, files: SiblingDrivesOptions["files"], calls: SiblingCalls, memory: Memory) {
     this.layout = layout;
     this.files = files;
     this.calls = calls;
@@ -83,13 +85,14 @@ class SiblingFolder implements SiblingDrive {
     try {
       const stat = statOfFile(await this.calls.run(() => handle.stat({ bigint: true })), path);
       const reading = { handle, path, readBudget: this.memory.readBudget, inTurn: this.readInTurn };
+      const fingerprints = {
+        read: (maxBytes: number) => this.readFingerprints(key, maxBytes).catch(() => null),
+        write: async () => undefined,
+      };
       return {
         ...stat,
         chunks: (start = 0, end = stat.sizeBytes - 1) => readRange({ ...reading, start, end }),
-        fingerprints: {
-          read: (maxBytes) => this.readFingerprints(key, maxBytes).catch(() => null),
-          write: async () => undefined,
-        },
+        ...(stat.sizeBytes > WHOLE_BLOB_MAX_BYTES && { fingerprints }),
         close: async () => this.close(handle),
       };
     } catch (error) {
