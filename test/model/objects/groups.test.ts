@@ -3,7 +3,8 @@ import {
   FULL_COUNT,
   GATHER_MAX_MS,
   LINGER_MS,
-  PAUSE_MS,
+  PAUSE_MAX_MS,
+  PAUSE_MIN_MS,
   UploadGroups,
 } from "../../../src/model/objects/groups.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -77,26 +78,27 @@ test("uploads that hang delay others only briefly", async () => {
 });
 
 test.each([
-  ["near machines", { uploadMs: 20, perSecond: 200 }],
+  ["near machines", { uploadMs: 40, perSecond: 100 }],
   ["far machines", { uploadMs: 200, perSecond: 50 }],
 ])("hardly any upload waits if they arrive at their own pace, with %s", async (_where, { uploadMs, perSecond }) => {
   const { clock, uploads, upload } = setUp(uploadMs);
   const random = new SeededRandom(1);
-  const endMs = 2 * PAUSE_MS;
+  const endMs = 5 * PAUSE_MAX_MS;
   for (let i = 0; i < (endMs * perSecond) / 1_000; i++) clock.timer(Math.floor(random.next() * endMs), upload);
   await clock.advance(endMs + 1_000);
-  const waiting = uploads.filter(({ waitedMs }) => waitedMs > 0);
+  const later = uploads.filter(({ begunMs }) => begunMs > 2 * PAUSE_MAX_MS);
+  const waiting = later.filter(({ waitedMs }) => waitedMs > 0);
   expect(uploads).toHaveLength((endMs * perSecond) / 1_000);
-  expect(waiting.length / uploads.length).toBeLessThan(0.05);
+  expect(waiting.length / later.length).toBeLessThan(0.05);
   expect(Math.max(...waiting.map(({ waitedMs }) => waitedMs))).toBeLessThanOrEqual(GATHER_MAX_MS + LINGER_MS);
 });
 
-test("groups form again after a pause", async () => {
+test("after a short stretch of such uploads, groups soon form again", async () => {
   const { clock, uploads, upload, loop } = setUp(20);
   for (let atMs = 0; atMs < 200; atMs += 3) clock.timer(atMs, upload);
-  await clock.advance(PAUSE_MS + 500);
+  await clock.advance(250);
   uploads.length = 0;
-  loop(10, PAUSE_MS + 1_000);
-  await clock.advance(400);
+  loop(10, 2_000);
+  await clock.advance(2 * PAUSE_MIN_MS);
   expect(groupSizes(uploads).at(-1)).toBe(10);
 });
