@@ -4,9 +4,9 @@ import { fileURLToPath } from "node:url";
 import { programFile } from "./runtime/program-files.ts";
 
 /** The version in package.json (a test keeps them equal). */
-export const VERSION = "0.10.0";
+export const VERSION = "0.11.0";
 
-/** The version and, if it is known, the commit: "0.10.0+f8d1bea". `npm run build` writes the commit. */
+/** The version and, if it is known, the commit: "0.11.0+f8d1bea". `npm run build` writes the commit. */
 export const BUILD = buildIn(fileURLToPath(programFile(".").href));
 
 /** `folder`: the one with the compiled code. */

@@ -51,7 +51,8 @@ type Use = keyof typeof USES;
 /** A row of a listing with a key of usual length, and its part of the response. */
 const ROW_BYTES = 2 * KIB;
 
-const PASS_BYTES = MIB;
+/** A pass has little in use at a time, but reads without a pause, so its garbage counts too. */
+const PASS_BYTES = 4 * MIB;
 
 /** What a large replica holds on its way to the disk. */
 const REPLICA_BYTES = 512 * KIB;
