@@ -89,6 +89,8 @@ export function describeRollbacks(own: readonly CatalogEntry[]): string[] {
   return lost.map(
     ({ snapshot, time }) =>
       "the cluster lacked saved changes, as if its disks had been put back from a copy. " +
-      `To get them back, restore with --snapshot ${quoted(snapshot)} --at ${quoted(time)}`,
+      `To get them back, restore with --snapshot ${quoted(snapshot)} --at ${quoted(time)}. ` +
+      "Access that you had taken away may be back too, so follow " +
+      '"If the backup is newer than the cluster" in docs/backup-reference.md',
   );
 }
