@@ -201,7 +201,7 @@ export async function runRestore(
   const lines = [
     `${describeState(result)}: ${options.dryRun ? "would restore" : "restored"} ${restored}, ${unchanged} were there already`,
   ];
-  if (newer > 0) lines.push(`kept ${newer} that are newer in the cluster; --replace replaces them`);
+  if (newer > 0) lines.push(`kept ${newer} that are newer or differ in the cluster; --replace replaces them`);
   if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new objects`);
   if (banned) lines.push(`${options.dryRun ? "would ban" : "banned"} ${formatCount(banned, "deleted blob")} again`);
   if (deleted)
