@@ -105,11 +105,7 @@ async function receiveWhole(
 }
 
 async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBody): Promise<ReceivedBody> {
-  const beginning = options.backend.stage(options.sizeBytes);
-  const stage = await unlessHanging(beginning, options).catch((error: unknown) => {
-    beginning.then((late) => late.abort()).catch(() => undefined);
-    throw error;
-  });
+  const stage = await acquire(options.backend.stage(options.sizeBytes), (late) => late.abort(), options);
   if (options.syncsEarly) stage.syncEarly?.();
   const mayBeLarge = options.sizeBytes === undefined || !isSmall(options.sizeBytes);
   // A node that only receives replicas has little else to do, and saves the memory of the threads.
@@ -210,7 +206,7 @@ async function fill(
       receivedBytes += chunk.length;
       if (receivedBytes > maxBytes) throw tooLarge(maxBytes);
       if (writing) await Promise.all([writing, hashing]);
-      const endTurn = takeTurn && (await takeTurn(chunk.length));
+      const endTurn = takeTurn && (await acquire(takeTurn(chunk.length), (endLateTurn) => endLateTurn(), options));
       tail = tailOf(tail, chunk); // before the chunk is released
       writing = unlessHanging(writeAndRecycle(stage, chunk), options);
       writing.catch(() => undefined); // the next await of it rejects
@@ -230,6 +226,14 @@ async function fill(
 
 function unlessHanging<T>(step: Promise<T>, { writes }: BesidesBody): Promise<T> {
   return writes ? writes.unlessHanging(step) : step;
+}
+
+/** Like `unlessHanging`, for a step whose result must be given back, even if it comes after the upload has failed. */
+function acquire<T>(step: Promise<T>, giveBack: (late: T) => unknown, options: BesidesBody): Promise<T> {
+  return unlessHanging(step, options).catch((error: unknown) => {
+    step.then(giveBack).catch(() => undefined);
+    throw error;
+  });
 }
 
 async function writeAndRecycle(stage: Stage, chunk: Uint8Array): Promise<void> {

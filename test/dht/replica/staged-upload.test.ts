@@ -1,8 +1,14 @@
 import { setImmediate } from "node:timers/promises";
 import { keyOfBytes } from "../../../src/core/key.ts";
+import { silentLogger } from "../../../src/core/log.ts";
 import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import { type StageUploadOptions, stageUpload } from "../../../src/dht/replica/staged-upload.ts";
+import { TURNS_COUNT, UploadTurns } from "../../../src/dht/replica/upload-turns.ts";
+import { DISK_STALL_MS, SLOW_STEP_MS, WriteState } from "../../../src/dht/replica/write-state.ts";
 import type { Stage } from "../../../src/dht/storage/backend.ts";
+import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { stub } from "../../support/fakes/stub.ts";
+import { IDLE } from "../../support/fakes/unwired.ts";
 import { freeCount, pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
 /** A staged write whose writes complete when the test releases them. */
@@ -170,4 +176,35 @@ test("accepts an empty body, and one that is shorter than announced, because its
   await stage.finishOne();
   expect((await staging).key).toBe(keyOfBytes(A));
   expect((await setUp([], undefined, 0).staging).key).toBe(keyOfBytes(Buffer.alloc(0)));
+});
+
+test("uploads that wait for their turn at a hanging drive fail together, and leave all turns free", async () => {
+  const clock = new ManualClock();
+  const backend = {
+    probe: () => new Promise<never>(() => undefined),
+    space: async () => ({ freeBytes: 2 ** 40, totalBytes: null }),
+  };
+  const writes = new WriteState(stub({ ...IDLE.writes, backend, writeable: true, clock, log: silentLogger() }));
+  await writes.look();
+  const turns = new UploadTurns();
+  async function* oneChunk() {
+    yield A;
+  }
+  let failedCount = 0;
+  const uploadCount = 20 * TURNS_COUNT;
+  for (let i = 0; i < uploadCount; i++) {
+    stageUpload({
+      chunks: oneChunk(),
+      backend: { stage: async () => new SlowStage() as unknown as Stage },
+      maxBytes: A.length,
+      sizeBytes: A.length,
+      expected: undefined,
+      complete: async () => undefined,
+      takeTurn: turns.begin(A.length),
+      writes,
+    }).catch(() => failedCount++);
+  }
+  await clock.advance(DISK_STALL_MS + 3 * SLOW_STEP_MS);
+  expect(failedCount).toBe(uploadCount);
+  await Promise.all(Array.from({ length: TURNS_COUNT }, () => turns.begin(A.length)(A.length)));
 });
