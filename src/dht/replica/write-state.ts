@@ -312,7 +312,7 @@ export class WriteState {
   unlessHanging<T>(step: Promise<T>): Promise<T> {
     const { clock } = this.options;
     const lastHopeMs = () => {
-      void this.probe(true);
+      void this.testDrive();
       return this.isHanging ? Number.NEGATIVE_INFINITY : clock.nowMs();
     };
     return withTimeout(clock, SLOW_STEP_MS, step, () => late("complete a write"), lastHopeMs);

@@ -446,6 +446,7 @@ describe("a step of staging", () => {
 
   test("fails once a test write hangs too, and the node learns of the failure once", async () => {
     const { clock, disk, watch } = setUp();
+    await watch.look();
     const onFailure = jest.fn();
     watch.onFailure(onFailure);
     disk.probe = never;
@@ -456,8 +457,21 @@ describe("a step of staging", () => {
     expect(onFailure).toHaveBeenCalledTimes(1);
   });
 
+  test.each([
+    ["a bucket, which charges for it", { freeBytes: null }],
+    ["a node that must not write", { writeable: false }],
+  ])("causes no test write on %s", async (_where, options) => {
+    const { clock, disk, watch } = setUp(options);
+    await watch.look();
+    disk.probe = jest.fn(async () => undefined);
+    void watch.unlessHanging(never());
+    await clock.advance(DISK_STALL_MS);
+    expect(disk.probe).not.toHaveBeenCalled();
+  });
+
   test("may take long on a disk that completes other writes", async () => {
     const { clock, watch } = setUp();
+    await watch.look();
     const step = watch.unlessHanging(clock.sleep(4 * DISK_STALL_MS).then(() => "written"));
     await clock.advance(4 * DISK_STALL_MS);
     expect(await step).toBe("written");
