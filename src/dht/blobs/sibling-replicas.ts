@@ -1,6 +1,6 @@
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import type { Logger } from "../../core/log.ts";
+import { type Logger, silentLogger } from "../../core/log.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import type { ViewNode } from "../cluster/cluster-view.ts";
 import type { BlobBody, ByteRange, Peer } from "../peer/peer.ts";
@@ -28,7 +28,7 @@ export class SiblingReplicas {
   constructor(drives: SiblingDrives, log: Logger) {
     this.drives = drives;
     this.log = log;
-    // The drives limit the time of their calls, and judging a replica is left to its holder.
+    // The drives limit the time of their calls. Judging a replica and reporting its damage are left to its holder.
     this.reader = new ReplicaReader({
       uuid: "of another drive",
       fingerprints: new Fingerprints(memorySizes().fingerprintCacheBytes / 2),
@@ -37,7 +37,7 @@ export class SiblingReplicas {
       readInTime: (_key, read) => read,
       inTimeChunks: (_key, chunks) => chunks,
       onHashed: async () => undefined,
-      log,
+      log: silentLogger(),
     });
   }
 

@@ -15,6 +15,7 @@ import { Layout } from "../../../src/dht/storage/fs/layout.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
+import { spyLog } from "../../support/fakes/stub.ts";
 import { viewOf } from "../../support/fakes/views.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { openTiers } from "../../support/storage/real-tiers.ts";
@@ -177,6 +178,15 @@ describe("a download", () => {
     rmSync(layout.fingerprintsOf(await store(LARGE)));
     expect((await download(LARGE)).equals(LARGE)).toBe(true);
     expect(watched.names()).not.toContain("read");
+  });
+
+  test("leaves damaged fingerprints to the holder, without a warning for each download", async () => {
+    flipByte(layout.fingerprintsOf(await store(LARGE)), 40);
+    const log = spyLog();
+    siblings = new SiblingReplicas(new Map([[holder.baseUrl, drive]]), log);
+    expect((await download(LARGE)).equals(LARGE)).toBe(true);
+    expect(holder.gets).toBe(1);
+    expect(log.warn).not.toHaveBeenCalled();
   });
 
   test("waits once for a drive that hangs, and then not at all", async () => {
