@@ -130,7 +130,7 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
   const seal = async (footer?: Uint8Array) => {
     if (footer) {
       blocks?.add(footer);
-      await Promise.all([hasher.update(footer), unlessHanging(stage.write(footer), options)]);
+      await Promise.all([hasher.update(footer), unlessHanging(stage.write(footer), options, stage)]);
     }
     const key = keyOfHex(await hasher.digest());
     const fingerprintsDigest = blocks && !isSmall(stage.sizeBytes) ? keepFingerprints(key, stage, blocks) : undefined;
@@ -206,9 +206,10 @@ async function fill(
       receivedBytes += chunk.length;
       if (receivedBytes > maxBytes) throw tooLarge(maxBytes);
       if (writing) await Promise.all([writing, hashing]);
-      const endTurn = takeTurn && (await acquire(takeTurn(chunk.length), (endLateTurn) => endLateTurn(), options));
+      const turn = takeTurn?.(chunk.length);
+      const endTurn = turn && (await acquire(turn, (endLateTurn) => endLateTurn(), options, stage));
       tail = tailOf(tail, chunk); // before the chunk is released
-      writing = unlessHanging(writeAndRecycle(stage, chunk), options);
+      writing = unlessHanging(writeAndRecycle(stage, chunk), options, stage);
       writing.catch(() => undefined); // the next await of it rejects
       hashing = hasher?.update(chunk);
       hashing?.catch(() => undefined);
@@ -224,13 +225,13 @@ async function fill(
   }
 }
 
-function unlessHanging<T>(step: Promise<T>, { writes }: BesidesBody): Promise<T> {
-  return writes ? writes.unlessHanging(step) : step;
+function unlessHanging<T>(step: Promise<T>, { writes }: BesidesBody, stage?: Stage): Promise<T> {
+  return writes ? writes.unlessHanging(step, stage?.sizeBytes) : step;
 }
 
 /** Like `unlessHanging`, for a step whose result must be given back, even if it comes after the upload has failed. */
-function acquire<T>(step: Promise<T>, giveBack: (late: T) => unknown, options: BesidesBody): Promise<T> {
-  return unlessHanging(step, options).catch((error: unknown) => {
+function acquire<T>(step: Promise<T>, giveBack: (late: T) => unknown, options: BesidesBody, stage?: Stage): Promise<T> {
+  return unlessHanging(step, options, stage).catch((error: unknown) => {
     step.then(giveBack).catch(() => undefined);
     throw error;
   });

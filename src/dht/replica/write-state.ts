@@ -36,6 +36,13 @@ const TEST_WAIT_MS = 200;
 /** A step of staging that takes this long causes a test write. */
 export const SLOW_STEP_MS = 1_000;
 
+/**
+ * A test write waits behind the bytes that uploads have staged, so a slow disk can look like a hanging one. Uploads
+ * get the time that a disk of this speed needs for those bytes, but at most half of what S3 clients usually wait.
+ */
+const SLOWEST_DISK_BYTES_PER_MS = 2_000;
+export const BACKLOG_WAIT_MAX_MS = 30_000;
+
 const LACK_REMEMBERED_MS = 60_000;
 
 /** The metadata of an upload usually follows its replica within this time. */
@@ -82,6 +89,8 @@ export class WriteState {
   /** All bytes that were charged, and those of them that `space` includes. */
   private chargedBytes = 0;
   private seenBytes = 0;
+  /** What the uploads that are within `unlessHanging` have staged. */
+  private backlogBytes = 0;
   private failure: string | null = null;
   private probing: Promise<void> | undefined;
   private begunSinceCommit = false;
@@ -308,14 +317,23 @@ export class WriteState {
   /**
    * For a step of staging an upload. On a busy disk it may take long, so it has no time limit of its own. But if it is
    * slow, a test write follows, and once that hangs too, this rejects with STORAGE_FAILED. The step continues.
+   * `stagedBytes`: what the upload has written before, and the disk may still be busy with.
    */
-  unlessHanging<T>(step: Promise<T>): Promise<T> {
+  async unlessHanging<T>(step: Promise<T>, stagedBytes = 0): Promise<T> {
     const { clock } = this.options;
+    const begunMs = clock.nowMs();
     const lastHopeMs = () => {
       void this.testDrive();
-      return this.isHanging ? Number.NEGATIVE_INFINITY : clock.nowMs();
+      const backlogMs = Math.min(this.backlogBytes / SLOWEST_DISK_BYTES_PER_MS, BACKLOG_WAIT_MAX_MS);
+      const isOverdue = this.isHanging && clock.nowMs() >= begunMs + backlogMs;
+      return isOverdue ? Number.NEGATIVE_INFINITY : clock.nowMs();
     };
-    return withTimeout(clock, SLOW_STEP_MS, step, () => late("complete a write"), lastHopeMs);
+    this.backlogBytes += stagedBytes;
+    try {
+      return await withTimeout(clock, SLOW_STEP_MS, step, () => late("complete a write"), lastHopeMs);
+    } finally {
+      this.backlogBytes -= stagedBytes;
+    }
   }
 
   /** Calls `listener` whenever the drive begins to fail or hang. */

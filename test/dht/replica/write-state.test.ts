@@ -2,6 +2,7 @@ import { CaskError } from "../../../src/core/errors.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../../src/core/limits.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import {
+  BACKLOG_WAIT_MAX_MS,
   COMMIT_TIMEOUT_MS,
   CONFLICT_READ_ONLY_MS,
   DISK_STALL_MS,
@@ -467,6 +468,18 @@ describe("a step of staging", () => {
     void watch.unlessHanging(never());
     await clock.advance(DISK_STALL_MS);
     expect(disk.probe).not.toHaveBeenCalled();
+  });
+
+  test("goes on while a slow disk may be busy with what other uploads have staged, but not for ever", async () => {
+    const { clock, disk, watch } = setUp();
+    await watch.look();
+    disk.probe = never;
+    const stuck = watch.unlessHanging(never(), 2 ** 30).catch((error: unknown) => error);
+    const slowStep = clock.sleep(4 * DISK_STALL_MS).then(() => "written");
+    const outcome = watch.unlessHanging(slowStep).catch((error: unknown) => error);
+    await clock.advance(BACKLOG_WAIT_MAX_MS + SLOW_STEP_MS);
+    expect(await outcome).toBe("written");
+    expect(await stuck).toMatchObject({ code: "STORAGE_FAILED" });
   });
 
   test("may take long on a disk that completes other writes", async () => {
