@@ -51,7 +51,7 @@ export type StageUploadOptions = ReceivedUpload & {
   readonly backend: Pick<Backend, "stage">;
   readonly maxBytes: number;
   readonly syncsEarly?: boolean;
-  /** Ends the upload if the disk hangs. Other nodes have their own timeouts, but a client would wait for ever. */
+  /** Ends the upload if the disk hangs. A node that sends the bytes itself notices that, but others would wait on. */
   readonly writes?: Pick<WriteState, "unlessHanging">;
   /** Only for a large upload from a client. */
   readonly takeTurn?: TakeTurn | undefined;

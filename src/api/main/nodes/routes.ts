@@ -235,8 +235,10 @@ async function replicaIn(context: PeerContext, req: IncomingMessage, expected: K
   const upload = shared ?? (await uploadOf(req, context, expected));
   // Staging alone would take space that belongs to uploads. The commit checks the space again.
   if (purpose !== "upload") await context.writes.charge(upload.sizeBytes ?? 0, purpose);
+  // The sender of a file sees only interim responses, and those go on until this node has noticed that its drive hangs.
+  const watched = shared && { writes: context.writes };
   // The node that received the upload from the client has applied the limit.
-  return { ...upload, purpose, backend: context.backend, maxBytes: Number.MAX_SAFE_INTEGER };
+  return { ...upload, ...watched, purpose, backend: context.backend, maxBytes: Number.MAX_SAFE_INTEGER };
 }
 
 /** Does not wait for the abort, because a hanging disk would delay the response. */
