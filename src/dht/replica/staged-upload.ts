@@ -51,7 +51,7 @@ export type StageUploadOptions = ReceivedUpload & {
   readonly backend: Pick<Backend, "stage">;
   readonly maxBytes: number;
   readonly syncsEarly?: boolean;
-  /** Ends the upload if the disk hangs. Other nodes have their own timeouts, but a client would wait for ever. */
+  /** Ends the upload if the disk hangs. A node that sends the bytes itself notices that, but others would wait on. */
   readonly writes?: Pick<WriteState, "unlessHanging">;
   /** Only for a large upload from a client. */
   readonly takeTurn?: TakeTurn | undefined;
@@ -105,11 +105,7 @@ async function receiveWhole(
 }
 
 async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBody): Promise<ReceivedBody> {
-  const beginning = options.backend.stage(options.sizeBytes);
-  const stage = await unlessHanging(beginning, options).catch((error: unknown) => {
-    beginning.then((late) => late.abort()).catch(() => undefined);
-    throw error;
-  });
+  const stage = await acquire(options.backend.stage(options.sizeBytes), (late) => late.abort(), options);
   if (options.syncsEarly) stage.syncEarly?.();
   const mayBeLarge = options.sizeBytes === undefined || !isSmall(options.sizeBytes);
   // A node that only receives replicas has little else to do, and saves the memory of the threads.
@@ -134,7 +130,7 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
   const seal = async (footer?: Uint8Array) => {
     if (footer) {
       blocks?.add(footer);
-      await Promise.all([hasher.update(footer), unlessHanging(stage.write(footer), options)]);
+      await Promise.all([hasher.update(footer), unlessHanging(stage.write(footer), options, stage)]);
     }
     const key = keyOfHex(await hasher.digest());
     const fingerprintsDigest = blocks && !isSmall(stage.sizeBytes) ? keepFingerprints(key, stage, blocks) : undefined;
@@ -210,9 +206,10 @@ async function fill(
       receivedBytes += chunk.length;
       if (receivedBytes > maxBytes) throw tooLarge(maxBytes);
       if (writing) await Promise.all([writing, hashing]);
-      const endTurn = takeTurn && (await takeTurn(chunk.length));
+      const turn = takeTurn?.(chunk.length);
+      const endTurn = turn && (await acquire(turn, (endLateTurn) => endLateTurn(), options, stage));
       tail = tailOf(tail, chunk); // before the chunk is released
-      writing = unlessHanging(writeAndRecycle(stage, chunk), options);
+      writing = unlessHanging(writeAndRecycle(stage, chunk), options, stage);
       writing.catch(() => undefined); // the next await of it rejects
       hashing = hasher?.update(chunk);
       hashing?.catch(() => undefined);
@@ -228,8 +225,16 @@ async function fill(
   }
 }
 
-function unlessHanging<T>(step: Promise<T>, { writes }: BesidesBody): Promise<T> {
-  return writes ? writes.unlessHanging(step) : step;
+function unlessHanging<T>(step: Promise<T>, { writes }: BesidesBody, stage?: Stage): Promise<T> {
+  return writes ? writes.unlessHanging(step, stage?.sizeBytes) : step;
+}
+
+/** Like `unlessHanging`, for a step whose result must be given back, even if it comes after the upload has failed. */
+function acquire<T>(step: Promise<T>, giveBack: (late: T) => unknown, options: BesidesBody, stage?: Stage): Promise<T> {
+  return unlessHanging(step, options, stage).catch((error: unknown) => {
+    step.then(giveBack).catch(() => undefined);
+    throw error;
+  });
 }
 
 async function writeAndRecycle(stage: Stage, chunk: Uint8Array): Promise<void> {
