@@ -2,7 +2,7 @@ import {
   ALONE_COUNT,
   FULL_COUNT,
   GATHER_MAX_MS,
-  LINGER_MS,
+  LINGER_MAX_MS,
   PAUSE_MAX_MS,
   PAUSE_MIN_MS,
   UploadGroups,
@@ -78,19 +78,24 @@ test("uploads that hang delay others only briefly", async () => {
 });
 
 test.each([
-  ["near machines", { uploadMs: 40, perSecond: 100 }],
-  ["far machines", { uploadMs: 200, perSecond: 50 }],
+  ["near machines", { uploadMs: 60, perSecond: 60 }],
+  ["far machines", { uploadMs: 250, perSecond: 30 }],
 ])("hardly any upload waits if they arrive at their own pace, with %s", async (_where, { uploadMs, perSecond }) => {
   const { clock, uploads, upload } = setUp(uploadMs);
   const random = new SeededRandom(1);
-  const endMs = 5 * PAUSE_MAX_MS;
-  for (let i = 0; i < (endMs * perSecond) / 1_000; i++) clock.timer(Math.floor(random.next() * endMs), upload);
-  await clock.advance(endMs + 1_000);
-  const later = uploads.filter(({ begunMs }) => begunMs > 2 * PAUSE_MAX_MS);
+  const endMs = 2.5 * PAUSE_MAX_MS;
+  const count = (endMs * perSecond) / 1_000;
+  const timesMs = Array.from({ length: count }, () => Math.floor(random.next() * endMs)).sort((a, b) => a - b);
+  for (const atMs of timesMs) {
+    await clock.advance(atMs - clock.nowMs());
+    void upload();
+  }
+  await clock.advance(1_000);
+  const later = uploads.filter(({ begunMs }) => begunMs > PAUSE_MAX_MS / 2);
   const waiting = later.filter(({ waitedMs }) => waitedMs > 0);
-  expect(uploads).toHaveLength((endMs * perSecond) / 1_000);
-  expect(waiting.length / later.length).toBeLessThan(0.05);
-  expect(Math.max(...waiting.map(({ waitedMs }) => waitedMs))).toBeLessThanOrEqual(GATHER_MAX_MS + LINGER_MS);
+  expect(uploads).toHaveLength(count);
+  expect(waiting.length / later.length).toBeLessThan(0.01);
+  expect(Math.max(...waiting.map(({ waitedMs }) => waitedMs))).toBeLessThanOrEqual(GATHER_MAX_MS + LINGER_MAX_MS);
 });
 
 test("after a short stretch of such uploads, groups soon form again", async () => {
