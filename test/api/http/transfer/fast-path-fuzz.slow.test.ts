@@ -102,7 +102,7 @@ test(`${CONVERSATIONS_COUNT} random conversations, split anywhere, get the same 
   } finally {
     await Promise.all([withFastPath.stop(), without.stop()]);
   }
-}, 60_000);
+}, 240_000); // it needs 15 s of CPU time, and a busy machine may give it a tenth of a core
 
 /** Removes the bytes of blobs. */
 function brief(said: string): string {
