@@ -345,15 +345,29 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     });
   }
 
+  /**
+   * Yields the last part only when the response has ended. Readers stop at that part, and leaving a response unfinished
+   * closes its connection. The next request would then wait several round trips for a new one.
+   */
   private async *changesIn(answer: Answer, stall: IdleTimeout): AsyncGenerator<ChangesPart> {
     try {
+      let last: ChangesPart | undefined;
       for await (const line of linesOf(answer.body, CHANGES_LINE_MAX_BYTES)) {
+        if (last) throw new CaskError("PEER_FAILED", `${this.baseUrl} sent changes after their end`);
+        const part = parseChangesPart(unsealed(this.jsonOf(PATH.changes, line)));
+        if (part.end) {
+          last = part;
+          stall.progress();
+          continue;
+        }
         stall.pause(); // the time that this node takes to store the changes is no stall of the peer
-        yield parseChangesPart(unsealed(this.jsonOf(PATH.changes, line)));
+        yield part;
         // Yield to the event loop: megabytes may be buffered, and other requests would wait until all are processed.
         await setImmediate();
         stall.progress();
       }
+      stall.pause();
+      if (last) yield last;
     } finally {
       destroyQuietly(answer); // has no effect at the end of the body
     }

@@ -57,3 +57,29 @@ test("the list of changed names is complete, or an error", async () => {
   };
   await expect(fetched()).rejects.toMatchObject({ code: "PEER_FAILED" });
 });
+
+const END = { seen: {}, purged: {}, wallMs: 7 };
+const LAST_PART = `${JSON.stringify({ versions: [], end: END })}\n`;
+
+async function endOf(parts: AsyncIterable<ChangesPart>) {
+  for await (const { end } of parts) if (end) return end;
+  throw new Error("no part has an end");
+}
+
+test("a reader that stops at the last part keeps its connection, although the response ends later", async () => {
+  other.handler = (_req, res) => {
+    begin(res);
+    res.write(LAST_PART);
+    setTimeout(() => res.end(), 20);
+  };
+  const peer = other.peer();
+  expect(await peer.fetchChanges(request, endOf)).toMatchObject(END);
+  await new Promise(setImmediate); // the pool frees the connection in the next turn
+  await peer.fetchChanges(request, endOf);
+  expect(new Set(other.requests.map(({ socket }) => socket)).size).toBe(1);
+});
+
+test("changes after the last part are an error", async () => {
+  other.handler = (_req, res) => answer(res, 200, {}, LAST_PART + PART);
+  await expect(other.peer().fetchChanges(request, endOf)).rejects.toMatchObject({ code: "PEER_FAILED" });
+});
