@@ -43,7 +43,11 @@ done
 check 'a volume stays with its plain node'
 start -e CASK_DISK_BACKEND_ROOT=/data/a/b "$image"
 await is_healthy
-serve -e CASK_DISK_BACKEND_ROOT=/data/a/b "$image"
+# MinIO's credentials would not protect that node, so it starts only with access keys.
+start -e MINIO_ROOT_USER -e MINIO_ROOT_PASSWORD -e CASK_DISK_BACKEND_ROOT=/data/a/b "$image"
+await sh -c "docker logs $name 2>&1 | grep -q 'does not protect a plain node'"
+[ "$(docker wait $name)" != 0 ]
+serve -e CASK_DISK_BACKEND_ROOT=/data/a/b -e CASK_ACCESS_KEYS=anonymous::write "$image"
 [ "$(status 8080/healthz)" = 200 ]
 [ "$(inside stat -c %U /data/a/b/node.json)" = node ]
 
