@@ -181,17 +181,18 @@ async function askForRollback(): Promise<void> {
     writeFileSync(file, "");
     truncateSync(file, 65 * 2 ** 20);
     await site.open();
-    const isPart = (url: URL) => url.searchParams.has("part");
-    // Several parts are sent at once. All of them wait here, so that none is being read while the file changes.
-    let isChanged = false;
-    await site.page.route(isPart, async (route) => {
-      if (!isChanged) writeFileSync(file, "changed");
-      isChanged = true;
-      await route.continue();
-    });
+    // Intercepting a part, with its megabytes, would take seconds.
+    const beginsUpload = (url: URL) => url.searchParams.has("uploads");
+    await site.page.route(
+      beginsUpload,
+      async (route) => {
+        writeFileSync(file, "changed");
+        await route.continue();
+      },
+      { times: 1 },
+    );
     await site.page.getByLabel("Upload files").setInputFiles(file);
     await site.see("growing.bin: the file has been changed");
-    await site.page.unroute(isPart);
     expect(await site.keys()).toEqual([]);
   });
 
