@@ -45,7 +45,9 @@ export async function takeTurns({ name, what, connections }: Row, lanes: readonl
   const measured = lanes.map((lane) => ({ ...lane, rounds: [] as Round[] }));
   for (const lane of lanes) await lane.turn(Number(options["warm-up"]));
   for (let round = 0; round < Number(options.rounds); round++) {
-    for (const lane of measured) lane.rounds.push(await lane.turn(Number(options.seconds)));
+    // A server inherits the aftermath of the one before it, such as its unwritten pages, so the order alternates.
+    const inOrder = round % 2 === 0 ? measured : measured.toReversed();
+    for (const lane of inOrder) lane.rounds.push(await lane.turn(Number(options.seconds)));
   }
   const heading = `${name}: ${what}, ${connections} connections, ${options.rounds} rounds of ${options.seconds} s`;
   console.log(report(heading, measured));
