@@ -47,7 +47,11 @@ const hosts = Namespaces.make(3, 79);
 const links = new DistantLinks(hosts);
 const rows: Record<string, Record<string, number>> = {};
 try {
-  for (const [name, program] of Object.entries(programs)) await measure(name, program);
+  for (const [name, program] of Object.entries(programs)) {
+    for (const [layout, roundTripsMs] of Object.entries(LAYOUTS)) {
+      rows[`${name}, ${layout}`] = await measure(name, program, roundTripsMs);
+    }
+  }
   console.log(`round trips of ${FAR_MS} ms, the median of ${REPEAT_COUNT} requests to the first machine`);
   console.table(rows);
 } finally {
@@ -55,8 +59,13 @@ try {
   rmSync(folder, { recursive: true, force: true });
 }
 
-async function measure(name: string, program: readonly string[]): Promise<void> {
-  const cluster = new ThreeMachines(hosts, join(folder, name), program);
+/**
+ * Each layout gets a new cluster. A connection that was made over a near link has left TCP's slow start, and would need
+ * many uploads to adapt to a far one. The result would then favor a server that often loses its connections.
+ */
+async function measure(name: string, program: readonly string[], roundTripsMs: number[]) {
+  links.roundTripsMs = roundTripsMs;
+  const cluster = new ThreeMachines(hosts, join(folder, [name, ...roundTripsMs].join("-")), program);
   const endpoint = `http://${hosts.address(0)}:${S3_PORT}`;
   const s3 = new S3({ endpoint, region: "us-east-1", credentials: KEY, forcePathStyle: true, maxAttempts: 1 });
   try {
@@ -65,15 +74,12 @@ async function measure(name: string, program: readonly string[]): Promise<void> 
       await s3.createBucket({ Bucket }).catch(() => undefined); // an earlier attempt may have created it
       return Boolean(await s3.putObject({ Bucket, Key: "first", Body: "first" }));
     });
-    for (const [layout, roundTripsMs] of Object.entries(LAYOUTS)) {
-      links.roundTripsMs = roundTripsMs;
-      await sleep(ADAPT_MS);
-      const row: Record<string, number> = {};
-      for (const [title, request] of Object.entries(REQUESTS)) {
-        row[title] = await medianRoundTrips((i) => request(s3, `${roundTripsMs.join("-")}-${i}`));
-      }
-      rows[`${name}, ${layout}`] = row;
+    await sleep(ADAPT_MS);
+    const row: Record<string, number> = {};
+    for (const [title, request] of Object.entries(REQUESTS)) {
+      row[title] = await medianRoundTrips((i) => request(s3, String(i)));
     }
+    return row;
   } finally {
     s3.destroy();
     links.roundTripsMs = [];
