@@ -29,7 +29,8 @@ export class MinioOrigin {
    * buckets, so it arrives first.
    */
   get isKnown(): boolean {
-    return this.metastore.records.get(ORIGIN).state !== "unknown" || this.metastore.table.greatestId() !== null;
+    const { metastore } = this;
+    return metastore.isComplete || metastore.table.greatestId() !== null;
   }
 
   async set(): Promise<void> {
