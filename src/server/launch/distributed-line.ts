@@ -48,7 +48,7 @@ export interface OwnPart {
   readonly folders: string[];
   /** The operator's variables, and those that stand for the rest of the line. */
   readonly env: Environment;
-  /** The console URLs of the other hosts in the line. */
+  /** The URLs of the main ports of the other hosts in the line. */
   readonly otherUrls: string[];
   /** Whether only CASK_BASE_URL says which host this is, because no network interface has that host's address. */
   readonly isUnconfirmed: boolean;

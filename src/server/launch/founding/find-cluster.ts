@@ -25,7 +25,7 @@ export interface ClusterWait extends ClusterSearch {
   readonly unreadable: readonly string[];
   /** `--new-cluster`: whatever does not answer has no data. */
   readonly isForced: boolean;
-  /** The console URLs of the other hosts, if the command line names them. */
+  /** The URLs of the main ports of the other hosts, if the command line names them. */
   readonly otherHostUrls: readonly string[];
   readonly signal: AbortSignal;
 }

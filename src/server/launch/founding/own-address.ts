@@ -4,7 +4,7 @@ import { cannotStartYet } from "../../../config/transient-refusal.ts";
 import type { SurveyAnswer } from "./survey.ts";
 
 export interface AddressClaim {
-  /** The console URL that this machine is about to announce. */
+  /** The URL of the main port that this machine is about to announce. */
   readonly url: string;
   /** The id with which its waiting room answers. */
   readonly machine: string;

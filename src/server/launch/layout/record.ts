@@ -20,7 +20,7 @@ const SLOT = v.object({
 const LAYOUT = v.object({
   cluster: text,
   machine: text,
-  /** The machine's console URL. Empty if it is not set up for other machines. */
+  /** The URL of the machine's main port. Empty if it is not set up for other machines. */
   address: text,
   /** `plain`: the default quorums of a plain node. */
   quorums: v.picklist(["majority", "plain"]),
