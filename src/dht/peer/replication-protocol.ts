@@ -12,7 +12,7 @@ export type Vector = Readonly<Record<string, number>>;
  * - `gone`: overwritten, deleted or expired. Its bytes are removed later.
  *
  * A version usually moves forward through these states. A gone one can become live again, for example if another node
- * has completed an upload that this one has ended. `metadata/store/merge-rule.ts` has the rules.
+ * has completed an upload that this one has ended. `model/metadata/store/merge-rule.ts` has the rules.
  */
 export const VERSION_STATES = ["open", "live", "gone"] as const;
 export type VersionState = (typeof VERSION_STATES)[number];

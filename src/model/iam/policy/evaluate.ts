@@ -217,7 +217,7 @@ function isExcepted({ exceptions, denies, objectAcl }: Statement, question: Ques
  * - With the client `some`, the question is whether anybody could be allowed. It describes a bucket or a key, or makes
  *   a decision more careful. Each request that follows is authorized with its own client.
  * - ANY_PREFIX lets a request reach its handler, which then authorizes each object or listing
- *   (`access/route-questions.ts`).
+ *   (`api/access/route-questions.ts`).
  * - A request that continues a multipart upload lacks the headers of its beginning. CreateMultipartUpload was
  *   authorized with them, for the key that began it, and they still describe the object if another key adds parts.
  */

@@ -1,7 +1,7 @@
 /**
  * A clean-up deletes standalone blobs while clients upload the same contents, and no upload writes metadata. It must
  * never delete a blob that was uploaded since its *cutoff*. Each node notes in memory which replicas it has used
- * (`replica/recent-uses.ts`), and the protocol has three steps, each of which needs an answer from every member:
+ * (`dht/replica/recent-uses.ts`), and the protocol has three steps, each of which needs an answer from every member:
  *
  * 1. `begin`: each node turns the age limit into a cutoff on its own monotonic clock, so clock skew does not matter. It
  *    refuses if it has started since then, or if a member was removed, because those uses are unknown.
