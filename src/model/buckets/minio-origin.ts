@@ -29,8 +29,7 @@ export class MinioOrigin {
    * buckets, so it arrives first.
    */
   get isKnown(): boolean {
-    const { metastore } = this;
-    return metastore.isComplete || metastore.table.greatestId() !== null;
+    return this.metastore.records.get(ORIGIN).state !== "unknown" || this.metastore.table.greatestId() !== null;
   }
 
   async set(): Promise<void> {
