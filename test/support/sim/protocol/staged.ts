@@ -1,3 +1,4 @@
+import type { StaleReads } from "../../../../src/model/metadata/object-version.ts";
 import { type Script, Stage } from "./stage.ts";
 import { WITH_BACKLOGS } from "./staged-backlogs.ts";
 import { WITH_LEARNERS } from "./staged-learners.ts";
@@ -534,7 +535,13 @@ export const STAGED = {
     },
   ],
 
-  "with a majority for names, a node that joins one half of the cluster is no third copy": [
+  "with a majority for names, a node that joins one half of the cluster is no third copy": joinOneHalf("auto"),
+  // With the other values of CASK_STALE_READS, the write quorum alone makes the rule apply.
+  "a node that joins one half is no third copy of a majority, even if stale reads are allowed": joinOneHalf("always"),
+} as const satisfies Record<string, Script>;
+
+function joinOneHalf(staleReads: StaleReads): Script {
+  return [
     4,
     2,
     async ({ only, join, wait, put, get, expect }) => {
@@ -547,9 +554,9 @@ export const STAGED = {
       await put(1, "a", "v2");
       expect((await get(4, "a")).answer === "v1", "half of the nodes can't read");
     },
-    { needsMajority: true, staleReads: "auto" },
-  ],
-} as const satisfies Record<string, Script>;
+    { needsMajority: true, staleReads },
+  ];
+}
 
 /** Returns what went wrong, or null. */
 export async function runStaged(name: keyof typeof STAGED): Promise<string | null> {
