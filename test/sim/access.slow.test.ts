@@ -2,9 +2,9 @@ import { runAccess } from "../support/sim/access/run-access.ts";
 
 Error.stackTraceLimit = 0; // thousands of errors are expected
 
-const SEEDS = [1, 3, 6];
+const SEEDS = [1, 2, 3, 6];
 /** Any change of timing gives a seed another history. These run only while one of `REQUIRED_EVENTS` has not occurred. */
-const SPARE_SEEDS = [2, 4, 5, 7, 8, 9];
+const SPARE_SEEDS = [4, 5, 7, 8, 9];
 const REQUIRED_EVENTS = ["read with password", "bucket deleted", "rollback", "restore"];
 
 // `npm run campaign access` runs more, and requires all events.

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { Readable } from "node:stream";
 import { settingsIn } from "../../../../src/api/schemas/restore-line.ts";
 import type { Listed } from "../../../../src/cli/backup/listing.ts";
@@ -18,6 +19,10 @@ import { BUCKETS, NAMES, type Site } from "./site.ts";
 
 const BLOCK = Object.fromEntries(BLOCKS.map((name) => [name, true])) as PublicAccessBlock;
 const NO_BODY = { take: () => Readable.from([]), end: async () => undefined };
+
+/** Simulated objects have no bytes. A restore that compares one with its saved version reads these. */
+const BYTES = "x";
+const CONTENTS = [[hash("sha256", BYTES), BYTES.length]];
 
 /** Uploads, configures, deletes, rolls back and restores, and tells the judge what that grants. */
 export class Operator {
@@ -141,7 +146,8 @@ export class Operator {
       await site.operate(({ objects }) => restoreObject(file, NO_BODY, { objects, expected } as never));
     };
     let earlier = Promise.resolve();
-    const send = (_path: string, { body }: { body: () => AsyncGenerator<Buffer> }) => {
+    const send = (_path: string, { body }: { body?: () => AsyncGenerator<Buffer> }) => {
+      if (!body) return Promise.resolve(new Response(BYTES));
       earlier = earlier.then(() => store(body()));
       return earlier;
     };
@@ -151,7 +157,7 @@ export class Operator {
     const cluster = await CurrentSettings.read(Readable.from(lines));
     const sources = { cluster, metadata: lines, lost: { count: 0, has: () => false, blobs: [] } };
     const snapshot = saved.lines.map((line) =>
-      line.kind === "current" ? { ...line, file: savedFormOf(line.file), id: line.file.id, contents: [["", 1]] } : line,
+      line.kind === "current" ? { ...line, file: savedFormOf(line.file), id: line.file.id, contents: CONTENTS } : line,
     );
     await restoreLines(new RestoreRun(options as never, clock), snapshot as never, sources as never);
   }
