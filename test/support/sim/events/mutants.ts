@@ -33,7 +33,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     [
       "model/metadata/store/decisions.ts",
       "import { publishedDetails,",
-      'import { columnsOf } from "./checksum.ts"; import { updatedDetails, publishedDetails,',
+      'import { columnsOf } from "./format/checksum.ts"; import { updatedDetails, publishedDetails,',
     ],
     [
       "model/metadata/store/decisions.ts",
