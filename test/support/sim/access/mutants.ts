@@ -75,7 +75,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "listing-hides-history",
     "the next owner of a bucket name lists the history",
-    ["api/access/access.ts", "this.history.hiddenFrom(caller)", "undefined"],
+    ["api/access/access.ts", "this.history.hiddenFrom(caller)", "() => false"],
   ],
   [
     "versions-not-inherited",
