@@ -351,7 +351,7 @@ export class Chaos {
     cluster.kill(host, "one of its segments vanishes", this.downMs());
     for (const key of keys) oracle.noteDestroyed(key);
     host.disk.remove(path);
-    host.disk.hasLostSegment = true;
+    host.disk.mayHaveLostDeletions = true;
     this.hideOtherReplicas(host, keys);
   }
 

@@ -272,7 +272,7 @@ function outOfPlace(cluster: SimCluster): string[] {
  */
 function isExcusedLeftover(cluster: SimCluster, uuid: string, blob: KnownBlob): boolean {
   const host = cluster.hosts.find((each) => each.uuid === uuid);
-  return host !== undefined && isLeftover(host, blob) && (host.disk.hasLostSegment || host.disk.uncut.size > 0);
+  return host !== undefined && isLeftover(host, blob) && (host.disk.mayHaveLostDeletions || host.disk.uncut.size > 0);
 }
 
 /** Every node returns every acknowledged blob. */

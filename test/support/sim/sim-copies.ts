@@ -174,9 +174,13 @@ export function damagesOf(disk: SimDisk, copy: CopyAt): { readonly [kind: string
   };
   if (!copy.isRecord) return { ...(sizeBytes > 0 ? ofBytes : {}), ...damagesOfFiles(disk, copy) };
   const header = begin - HEADER_BYTES;
+  const ofHeader = (damage: () => void) => () => {
+    damage();
+    disk.mayHaveLostDeletions = true;
+  };
   const ofRecord = {
-    "record zeroed": () => file.damage(header, Buffer.alloc(HEADER_BYTES + sizeBytes)),
-    "header of a record": flip(header + 16),
+    "record zeroed": ofHeader(() => file.damage(header, Buffer.alloc(HEADER_BYTES + sizeBytes))),
+    "header of a record": ofHeader(flip(header + 16)),
   };
   if (sizeBytes === 0) return ofRecord;
   return {

@@ -60,10 +60,10 @@ export class SimDisk {
   /** An earlier one, which an operator may restore. */
   directoryBackup: Uint8Array | undefined;
   /**
-   * True after a segment was removed. Blobs that its records deleted are then visible again, except
-   * to a node with a checkpoint.
+   * True after a segment was removed, or the header of a record was damaged, because a scan trusts no deletion record
+   * directly behind that. Blobs that such records deleted are then visible again, except to a node with a checkpoint.
    */
-  hasLostSegment = false;
+  mayHaveLostDeletions = false;
   readonly clock: Clock | undefined;
   private root: SimFolder;
   private usedBytes = 0;
@@ -118,7 +118,7 @@ export class SimDisk {
     disk.beforeCall = this.beforeCall;
     disk.latencyMs = this.latencyMs;
     disk.calls = this.calls;
-    disk.hasLostSegment = this.hasLostSegment;
+    disk.mayHaveLostDeletions = this.mayHaveLostDeletions;
     disk.metastore = this.metastore;
     disk.metadataSpace = { ...this.metadataSpace };
     disk.directoryBackup = this.directoryBackup;
