@@ -45,7 +45,7 @@ export async function takeTurns({ name, what, connections }: Row, lanes: readonl
   const measured = lanes.map((lane) => ({ ...lane, rounds: [] as Round[] }));
   for (const lane of lanes) await lane.turn(Number(options["warm-up"]));
   for (let round = 0; round < Number(options.rounds); round++) {
-    // A server inherits the aftermath of the one before it, such as its unwritten pages, so the order alternates.
+    // In a fixed order, the first server comes out up to a tenth slower, whichever one it is.
     const inOrder = round % 2 === 0 ? measured : measured.toReversed();
     for (const lane of inOrder) lane.rounds.push(await lane.turn(Number(options.seconds)));
   }
