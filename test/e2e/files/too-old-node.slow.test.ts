@@ -25,7 +25,9 @@ const statusOf = async (node: NodeProcess, name: string) => (await fetch(`${node
 
 async function put(node: NodeProcess, name: string): Promise<void> {
   await until(`${name} is stored`, async () => {
-    return (await fetch(`${node.url}/files/docs/${name}`, { method: "PUT", body: name })).ok;
+    const answer = await fetch(`${node.url}/files/docs/${name}`, { method: "PUT", body: name });
+    if (!answer.ok) throw new Error(await answer.text());
+    return true;
   });
 }
 

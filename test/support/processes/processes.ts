@@ -134,7 +134,7 @@ export interface Status {
     readonly incomplete: boolean;
     readonly read_only_because: string | null;
   };
-  readonly names: { readonly complete: boolean };
+  readonly names: { readonly complete: boolean; readonly quorum: number; readonly least_quorum: number };
   readonly replication: { readonly wanted: number; readonly max: number };
   readonly members: ReadonlyArray<{
     readonly uuid: string;
@@ -205,12 +205,21 @@ export class ProcessCluster {
     );
   }
 
-  /** Resolves when every node has also compared its metadata with all others. Only then does it count for a quorum. */
+  /**
+   * Resolves when every node has also compared its metadata with all others, and so counts for a quorum. A new node
+   * begins with its write quorum, and learns in a further round that all use the majority. If a node stops before that,
+   * the others must assume that it holds changes alone, and refuse requests until it is back.
+   */
   async untilComplete(): Promise<void> {
     await this.untilMet();
     for (const node of this.nodes) {
       await until(`the metadata of ${node.name} is complete`, async () => (await node.status()).names.complete);
     }
+    await until("all nodes count on the same quorum", async () => {
+      const statuses = await Promise.all(this.nodes.map((node) => node.status()));
+      const lowestQuorum = Math.min(...statuses.map(({ names }) => names.quorum));
+      return !statuses.some(({ names }) => names.least_quorum < lowestQuorum);
+    });
   }
 
   async stop(): Promise<void> {
