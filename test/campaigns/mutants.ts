@@ -4,13 +4,20 @@ import { availableParallelism, tmpdir } from "node:os";
 import path from "node:path";
 import { parseArgs } from "node:util";
 import { forEachOf } from "../../src/core/async/concurrently.ts";
+import { messageOf } from "../../src/core/errors.ts";
 import { MUTANTS, type Mutant, mutated } from "../support/mutants.ts";
 
 /**
  * `npm run campaign mutants [-- --seeds 300] [--only NAMES] [--processes 2]`: puts each known defect back into a copy of
- * the code and expects the simulator to find it. Exits with code 1 if one is not found. NAMES are defects, or
- * simulators such as `protocol`, separated by commas. Uses one process per core by default.
+ * the code and expects the simulator to find it, in a seed that passes without the defect. Exits with code 1 if one is
+ * not found. NAMES are defects, or simulators such as `protocol`, separated by commas. Uses one process per core by
+ * default.
  */
+
+interface Output {
+  readonly stdout: string;
+  readonly stderr: string;
+}
 
 const { values } = parseArgs({
   options: {
@@ -25,13 +32,17 @@ const ROOT = path.resolve(import.meta.dirname, "../..");
 const write = (line: string) => process.stdout.write(`${line}\n`);
 
 const chosen = values.only?.split(",").flatMap(mutantsNamed) ?? MUTANTS;
+/** The output of each control run, by its arguments. Many defects show in the same seed. */
+const controls = new Map<string, Promise<Output>>();
 const missed: string[] = [];
 await forEachOf(chosen, processCount, async (mutant) => {
   const begun = performance.now();
-  const found = await hunt(mutant);
+  const result = await hunt(mutant).catch((error: unknown) => {
+    missed.push(mutant.name);
+    return `NOT FOUND: ${messageOf(error)}`;
+  });
   const seconds = ((performance.now() - begun) / 1_000).toFixed(0);
-  write(`${mutant.name.padEnd(30)} ${found ?? "NOT FOUND"} (${seconds} s): ${mutant.what}`);
-  if (found === null) missed.push(mutant.name);
+  write(`${mutant.name.padEnd(30)} ${result} (${seconds} s): ${mutant.what}`);
 });
 write(missed.length === 0 ? `all ${chosen.length} defects found` : `not found: ${missed.join(", ")}`);
 process.exitCode = missed.length === 0 ? 0 : 1;
@@ -42,8 +53,8 @@ function mutantsNamed(wanted: string): Mutant[] {
   return mutants;
 }
 
-/** Returns the output line with the number of seeds, or null if the defect was not found. */
-async function hunt(mutant: Mutant): Promise<string | null> {
+/** Returns a line that says what has found the defect. Rejects if nothing has. */
+async function hunt(mutant: Mutant): Promise<string> {
   const folder = mkdtempSync(path.join(tmpdir(), "cask-mutant-"));
   try {
     for (const name of ["src", "test", "package.json", "jest.config.js", "tsconfig.json"]) {
@@ -54,38 +65,35 @@ async function hunt(mutant: Mutant): Promise<string | null> {
       const file = path.join(folder, edit.file);
       writeFileSync(file, mutated(readFileSync(file, "utf8"), edit));
     }
-    if (mutant.test) return await failureOf(mutant.test, folder);
-    const args =
-      mutant.hunter === undefined
-        ? [
-            "--max-semi-space-size=64",
-            "test/campaigns/sim.ts",
-            ...kindFor(mutant),
-            "--processes",
-            "1",
-            "--seeds",
-            values.seeds as string,
-            "--until-breach",
-          ]
-        : [
-            `test/campaigns/${mutant.hunter}.ts`,
-            "--seeds",
-            values.seeds as string,
-            ...(mutant.options ?? []),
-            "--until-breach",
-          ];
-    const { stdout, stderr } = await runNode(args, folder);
-    const line = /^found after .*$/m.exec(stdout)?.[0];
-    if (line === undefined && stderr !== "")
-      throw new Error(`the simulator failed with the defect "${mutant.name}": ${stderr}`);
-    return line ?? null;
+    return await (mutant.test ? failureOf(mutant.test, folder) : violationOf(simulatorFor(mutant), folder));
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
+/** Returns the arguments of Node.js that run the simulator until its first violation. */
+function simulatorFor(mutant: Mutant): string[] {
+  const { hunter, options = [] } = mutant;
+  if (hunter) return [`test/campaigns/${hunter}.ts`, "--seeds", values.seeds, ...options, "--until-breach"];
+  const seeds = ["--seeds", values.seeds, ...kindFor(mutant)];
+  return ["--max-semi-space-size=64", "test/campaigns/sim.ts", ...seeds, "--processes", "1", "--until-breach"];
+}
+
+/** A violation counts only if the same seed passes without the defect. */
+async function violationOf(simulator: readonly string[], cwd: string): Promise<string> {
+  const { stdout, stderr } = await runNode(simulator, cwd);
+  // A staged schedule has no seed, and runs before the first one.
+  const [line, seed = "1"] = /^found after (?:seed (\d+))?.*$/m.exec(stdout) ?? [];
+  if (line === undefined) throw new Error(stderr === "" ? "all seeds pass" : `the simulator has failed: ${stderr}`);
+
+  const args = [...simulator, "--from", seed, "--seeds", "1"];
+  const control = await controls.getOrInsertComputed(args.join(" "), () => runNode(args, ROOT));
+  if (control.stdout.includes(": 0 with a violation")) return line;
+  throw new Error(`the simulator also fails without the defect: ${control.stdout}${control.stderr}`);
+}
+
 /** Resolves with the output, whatever the exit code. */
-function runNode(args: string[], cwd: string): Promise<{ stdout: string; stderr: string }> {
+function runNode(args: readonly string[], cwd: string): Promise<Output> {
   // The copy lacks the file that ALLOWED_SKIPS names.
   const options = { cwd, env: { ...process.env, ALLOWED_SKIPS: "" }, maxBuffer: Infinity };
   return new Promise((resolve) => {
@@ -93,12 +101,13 @@ function runNode(args: string[], cwd: string): Promise<{ stdout: string; stderr:
   });
 }
 
-async function failureOf(test: string, cwd: string): Promise<string | null> {
+async function failureOf(test: string, cwd: string): Promise<string> {
   const { stderr } = await runNode(["node_modules/.bin/jest", "-i", test], cwd);
   const [summary] = /^Tests: .*\d+ passed/m.exec(stderr) ?? [];
   if (!summary) throw new Error(`no test of ${test} has passed, so it shows nothing: ${stderr}`);
   const [, count] = /(\d+) failed/.exec(summary) ?? [];
-  return count ? `found by ${count} of the tests in ${test}` : null;
+  if (!count) throw new Error(`all tests in ${test} pass`);
+  return `found by ${count} of the tests in ${test}`;
 }
 
 function kindFor({ seeds, edits }: Mutant): string[] {
