@@ -210,7 +210,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
 }
 
 function buildHandover(
-  { config, opened, replicas, members, metrics, rates, clock, random, log }: Built,
+  { config, opened, replicas, members, metrics, rates, cleanUp, clock, random, log }: Built,
   { workers }: AntiEntropy,
 ): Worker {
   const handover = new Handover({
@@ -218,6 +218,7 @@ function buildHandover(
     inventory: replicas.backend,
     view: () => members.cluster.view(),
     rate: rates.newLimit("CASK_REPAIR_RATE"),
+    permitRepair: (key, statuses, signal) => cleanUp.collected.permitRepair(key, statuses, signal),
     beginErasure: () => opened.segments?.beginErasure(),
     graceMs: config.CASK_TRIM_GRACE,
     dryRun: config.CASK_TRIM_DRY_RUN,

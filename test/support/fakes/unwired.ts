@@ -34,7 +34,7 @@ export const IDLE = {
   heartbeat: { onClusterId: () => undefined },
   incoming: { assertSameCluster: async () => undefined },
   feedQuery: { authorize: () => undefined },
-  handover: { beginErasure: () => undefined },
+  handover: { beginErasure: () => undefined, permitRepair: async () => "now" as const },
   repair: { refusals: NO_REFUSALS, permitRepair: async () => "now" as const },
   reconcile: {
     refusals: NO_REFUSALS,

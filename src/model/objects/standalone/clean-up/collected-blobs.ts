@@ -9,7 +9,7 @@ import type { Participant } from "./participant.ts";
 import type { RunNumbers } from "./run-numbers.ts";
 
 export interface CollectedBlobsOptions extends Uses<"view" | "log"> {
-  readonly localPeer: Pick<LocalPeer, "uses">;
+  readonly localPeer: Pick<LocalPeer, "uses" | "inTransit" | "knownTombstone">;
   readonly participant: Pick<Participant, "deleteUnused">;
   readonly runNumbers: Pick<RunNumbers, "atStart">;
 }
@@ -46,7 +46,7 @@ export class CollectedBlobs {
   }
 
   /**
-   * Decides whether repair may copy a blob that some owners lack.
+   * Decides whether repair or a handover may copy a blob to a node that lacks it.
    *
    * A disk that has missed a clean-up still has the collected blobs, and repair would spread them again. But a replica
    * beside the tombstones of other nodes may just as well be a new upload, so tombstones alone never delete it. The
@@ -61,8 +61,9 @@ export class CollectedBlobs {
     const { localPeer, participant, runNumbers, view, log } = this.options;
     const { uses } = localPeer;
     const tombstone = lastTombstoneIn(statuses);
+    const isHolder = isPresent(statuses.get(view().self));
     // Only a holder can tell how old its replica is.
-    if (tombstone && !isPresent(statuses.get(view().self))) return "later";
+    if (tombstone && !isHolder) return "later";
 
     if (tombstone && tombstone.run > runNumbers.atStart && !uses.mayHaveSince(key, uses.sinceMs)) {
       const all = [...((await this.askAll([key], signal)).get(key)?.values() ?? [])];
@@ -76,9 +77,22 @@ export class CollectedBlobs {
       }
       if (holderCount < view().writeQuorum) return "later";
     }
-    // A clean-up that runs now must keep the blob, or the replica that is on its way would bring it back.
-    uses.note(key);
-    return "now";
+    return this.claim(key, isHolder) ? "now" : "later";
+  }
+
+  /**
+   * Makes a clean-up that runs now keep the blob, or the replica that is about to be copied would bring it back.
+   * Returns false if it is too late for that.
+   *
+   * The statuses are too old to tell. But a node writes its tombstone before it looks at its uses, so without a
+   * tombstone, that look is still to come. With one, a holder may go on once the blob is no longer in transit: its
+   * replica has then either been kept, or can't be read any more.
+   */
+  private claim(key: Key, isHolder: boolean): boolean {
+    const { localPeer } = this.options;
+    if (localPeer.knownTombstone(key) && (!isHolder || localPeer.inTransit.has(key))) return false;
+    localPeer.uses.note(key);
+    return true;
   }
 
   private askAll(keys: readonly Key[], signal: AbortSignal) {
