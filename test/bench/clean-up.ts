@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -15,6 +15,7 @@ import type { StatusOfAll } from "../../src/api/schemas/status.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
 import { until } from "../support/processes/processes.ts";
 import { fillFolder } from "./fill-folder.ts";
+import { proportionalMib } from "./proportional-size.ts";
 import { type Server, startNode } from "./servers.ts";
 import { cpuSeconds } from "./wrk.ts";
 
@@ -50,8 +51,7 @@ async function measure(server: Server, count: number, list: string): Promise<voi
   let listedCount = 0;
   for await (const { key } of cask.blobs()) if (listedCount++ % 2 === 0) appendFileSync(list, `${key}\n`);
 
-  const nodePid = server.pids[0] as number;
-  const nodeBeforeMib = residentMib(nodePid);
+  const nodeBeforeMib = proportionalMib(server.pids);
   const peaks = { node: 0, command: 0 };
   const begunMs = performance.now();
   const cpuBefore = cpuSeconds(server.pids);
@@ -59,9 +59,9 @@ async function measure(server: Server, count: number, list: string): Promise<voi
   const env = { CASK_URL: server.url, CASK_TOKEN: TOKEN };
   const command = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "ignore"] });
   const sampling = setInterval(() => {
-    peaks.node = Math.max(peaks.node, residentMib(nodePid));
-    if (command.exitCode === null) peaks.command = Math.max(peaks.command, residentMib(command.pid as number));
-  }, 50);
+    peaks.node = Math.max(peaks.node, proportionalMib(server.pids));
+    if (command.exitCode === null) peaks.command = Math.max(peaks.command, proportionalMib([command.pid as number]));
+  }, 200);
   const [printed] = await Promise.all([text(command.stdout), once(command, "exit")]);
   clearInterval(sampling);
 
@@ -70,13 +70,7 @@ async function measure(server: Server, count: number, list: string): Promise<voi
   assert.equal(JSON.parse(printed).deleted.count, Math.floor(count / 2));
   console.log(`${count} blobs: ${seconds.toFixed(1)} s, ${((1e6 * seconds) / count).toFixed(0)} µs for each`);
   console.log(
-    `  the node: ${cpuUs.toFixed(0)} µs of CPU time for each, ${nodeBeforeMib} MiB before, peak ${peaks.node} MiB`,
+    `  the node: ${cpuUs.toFixed(0)} µs of CPU time for each, ${nodeBeforeMib.toFixed(0)} MiB before, peak ${peaks.node.toFixed(0)} MiB`,
   );
-  console.log(`  the command: peak ${peaks.command} MiB`);
-}
-
-/** A process that has just ended has none. */
-function residentMib(pid: number): number {
-  const [, kib = 0] = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
-  return Math.round(Number(kib) / 1_024);
+  console.log(`  the command: peak ${peaks.command.toFixed(0)} MiB`);
 }

@@ -5,14 +5,15 @@
  * much memory it uses compared with an empty node, and how fast it serves uncached blobs, in turns
  * with the node of 1,000.
  */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { fillFolder, numberedBlob } from "./fill-folder.ts";
+import { proportionalMib } from "./proportional-size.ts";
 import { type Server, startNode } from "./servers.ts";
 import { runWrk } from "./wrk.ts";
 
@@ -42,7 +43,7 @@ try {
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }
 
-/** Returns the resident memory of the idle node. */
+/** Returns the memory of the idle node in bytes. */
 async function look(what: string, root: string): Promise<number> {
   const startedMs = performance.now();
   const server = await start(root, "64MiB");
@@ -55,13 +56,13 @@ async function look(what: string, root: string): Promise<number> {
   }
   const knowsMs = performance.now() - startedMs;
   await sleep(10_000);
-  const resident = residentBytes(server);
+  const memoryMib = proportionalMib(server.pids);
   say(
     `${what}: serves after ${(servesMs / 1000).toFixed(1)} s, knows its ${keys} keys after ` +
-      `${(knowsMs / 1000).toFixed(1)} s, ${(resident / 2 ** 20).toFixed(0)} MiB resident`,
+      `${(knowsMs / 1000).toFixed(1)} s, ${memoryMib.toFixed(0)} MiB`,
   );
   await server.stop();
-  return resident;
+  return memoryMib * 2 ** 20;
 }
 
 async function serve(): Promise<void> {
@@ -94,10 +95,6 @@ function paths(total: number): string[] {
 async function start(root: string, cache: string): Promise<Server> {
   const settings = { CASK_DISK_BACKEND_ROOT: root, CASK_CACHE_BYTES: cache } as const;
   return startNode({ name: root, main: "dist/main.js", folder, settings });
-}
-
-function residentBytes({ pids }: Server): number {
-  return Number(/^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pids[0]}/status`, "utf8"))?.[1]) * 1024;
 }
 
 async function timed(work: () => Promise<void>): Promise<number> {

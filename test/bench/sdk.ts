@@ -11,6 +11,7 @@ import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { Namespaces, whyNoNamespaces } from "../support/processes/namespaces.ts";
 import { until } from "../support/processes/processes.ts";
+import { proportionalMib } from "./proportional-size.ts";
 import { medianOf } from "./report.ts";
 import { buildClient, MIXED_STEPS } from "./sdk-client.ts";
 import { type Server, serverOf } from "./servers.ts";
@@ -103,12 +104,8 @@ function pidsOf(servers: readonly Server[]): number[] {
   return [...parents, ...(String(spawnSync("pgrep", ["-P", parents.join()]).stdout).match(/\d+/g) ?? []).map(Number)];
 }
 
-/** The proportional set size counts a page once, however many processes share it. */
 function memoryOf(servers: readonly Server[]): string {
-  const kib = pidsOf(servers).map((pid) =>
-    Number.parseInt(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8").split("Pss:")[1] ?? "", 10),
-  );
-  return `${servers[0]?.name} ${Math.round(kib.reduce((sum, each) => sum + each) / 1_024)} MiB`;
+  return `${servers[0]?.name} ${proportionalMib(pidsOf(servers)).toFixed(0)} MiB`;
 }
 
 async function load(
