@@ -1,7 +1,9 @@
 import { type Key, keyOfBytes } from "../../../../src/core/key.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
 import { type ReplicaStatus, sourceOfBytes, type Tombstone } from "../../../../src/dht/peer/peer.ts";
+import type { RepairPermit } from "../../../../src/dht/repair/repair.ts";
 import { LocalPeer } from "../../../../src/dht/replica/local-peer.ts";
+import { RecentUses } from "../../../../src/dht/replica/recent-uses.ts";
 import { Inventory } from "../../../../src/dht/storage/inventory.ts";
 import { MemoryBackend } from "../../../../src/dht/storage/memory.ts";
 import { CollectedBlobs } from "../../../../src/model/objects/standalone/clean-up/collected-blobs.ts";
@@ -17,6 +19,7 @@ const KEY = keyOfBytes(BYTES);
 
 /** Three members took part in the clean-up. */
 const COLLECTED: ReplicaStatus = { state: "absent", tombstone: { run: 1, memberCount: 3 } };
+const PRESENT = stub<ReplicaStatus>({ state: "present" });
 const ABSENT: ReplicaStatus = { state: "absent" };
 const QUARANTINED: ReplicaStatus = { state: "unknown", reason: "damaged", lacking: true, wasStored: true };
 
@@ -38,9 +41,42 @@ test.each<[string, ReplicaStatus[], boolean]>([
   },
 );
 
+describe("an old copy of a disk, in a cluster whose uploads have two replicas,", () => {
+  type Other = ReplicaStatus | "restarting" | "long gone";
+
+  test.each<[RepairPermit, string, Other[]]>([
+    ["deleted", "both others have their tombstones", [COLLECTED, COLLECTED]],
+    ["now", "another member has the blob again", [COLLECTED, PRESENT]],
+    ["now", "a member that may have had it again was removed", [COLLECTED]],
+    ["now", "a member that may have had it again has a new disk", [COLLECTED, ABSENT]],
+    ["now", "a member has lost it", [COLLECTED, QUARANTINED]],
+    ["later", "a member may soon answer", [COLLECTED, "restarting"]],
+    ["now", "a member has been down for longer than repair waits", [COLLECTED, "long gone"]],
+  ])('gets the permit "%s" for its replica of a collected blob if %s', async (expected, _name, others) => {
+    const nodes = [PRESENT, ...others].map((status, i) => ({
+      uuid: `node${i}`,
+      live: typeof status !== "string",
+      awaited: status === "restarting",
+      peer: { has: async () => [status] },
+    }));
+    const deleteUnused = jest.fn(async () => new Set([KEY]));
+    const blobs = new CollectedBlobs(
+      stub({
+        view: () => ({ self: "node0", nodes, leastReplicas: 2, writeQuorum: 2 }),
+        localPeer: { uses: new RecentUses(new ManualClock(), 256), knownTombstone: () => null },
+        participant: { deleteUnused },
+        runNumbers: { atStart: 0 },
+        log: silentLogger(),
+      }),
+    );
+    const statuses = new Map(Object.entries({ node0: PRESENT, node1: COLLECTED }));
+    expect(await blobs.permitRepair(KEY, statuses, new AbortController().signal)).toBe(expected);
+    expect(deleteUnused).toHaveBeenCalledTimes(expected === "deleted" ? 1 : 0);
+  });
+});
+
 describe("a repair that meets a clean-up", () => {
   const TOMBSTONE = { run: 1, memberCount: 2 };
-  const PRESENT = stub<ReplicaStatus>({ state: "present" });
 
   /** One node of two. Its repair has asked both for their replicas before the clean-up has reached either. */
   async function setUp({ isHolder }: { isHolder: boolean }) {

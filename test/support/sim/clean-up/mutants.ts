@@ -51,6 +51,18 @@ export const CLEAN_UP_MUTANTS = [
     edits: [{ file: `${FOLDER}/collected-blobs.ts`, from: "tombstone.run > runNumbers.atStart", to: "false" }],
   },
   {
+    name: "old-disk-deletes-last-replica",
+    what: "a disk that has missed a clean-up takes the absence of other replicas for proof that nobody needs its own",
+    test: "test/model/objects/standalone/collected-blobs.test.ts",
+    edits: [
+      {
+        file: `${FOLDER}/collected-blobs.ts`,
+        from: "const doubtfulCount = this.doubtfulCount(tombstone, answers);",
+        to: "const doubtfulCount = nodes.length - [...answers.values()].filter(lacks).length;",
+      },
+    ],
+  },
+  {
     name: "cache-keeps-collected-blobs",
     what: "a download that overlaps a clean-up leaves the blob in the cache",
     hunter: "clean-up",

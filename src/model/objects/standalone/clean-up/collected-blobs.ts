@@ -24,25 +24,33 @@ export class CollectedBlobs {
 
   /**
    * Returns those of up to HAS_KEYS_MAX_COUNT blobs that are missing because a clean-up has deleted them, and not
-   * because they were stored again and then lost. A node drops its tombstone when it stores the blob. So, as for a 404,
-   * fewer members than an upload has replicas may lack theirs, whether they are silent, removed, new, or have a new
-   * disk. And none of those may know that it has lost a replica.
+   * because they were stored again and then lost.
    */
   async among(keys: readonly Key[], signal: AbortSignal): Promise<Set<Key>> {
-    const { nodes, leastReplicas } = this.options.view();
     const collected = new Set<Key>();
     for (const [key, statuses] of await this.askAll(keys, signal)) {
-      const all = [...statuses.values()];
-      const last = lastTombstoneIn(statuses);
-      if (!last || all.some(isPresent)) continue;
-      const doubtful = all.filter(({ tombstone }) => tombstone?.run !== last.run);
-      if (doubtful.some((status) => status.state === "unknown" && status.wasStored)) continue;
-      const tombstoneCount = all.length - doubtful.length;
-      const doubtCount = Math.max(last.memberCount, nodes.length) - tombstoneCount;
-      const silentCount = nodes.length - all.filter(lacks).length;
-      if (Math.max(doubtCount, silentCount) < leastReplicas) collected.add(key);
+      const tombstone = lastTombstoneIn(statuses);
+      if (!tombstone || [...statuses.values()].some(isPresent)) continue;
+      if (this.doubtfulCount(tombstone, statuses) < this.options.view().leastReplicas) collected.add(key);
     }
     return collected;
+  }
+
+  /**
+   * Counts the members that may have stored a blob since a clean-up. As for a 404, there has been no upload if they are
+   * fewer than an upload has replicas.
+   *
+   * That a member lacks the blob proves nothing, because it may have lost it. But a node drops its tombstone when it
+   * stores the blob. So each member without one counts, whether it is silent, removed, new, or has a new disk. Returns
+   * Infinity if one of them knows that it has lost a replica.
+   */
+  private doubtfulCount({ run, memberCount }: Tombstone, statuses: ReplicaStatuses): number {
+    const all = [...statuses.values()];
+    const hasTombstone = ({ tombstone }: ReplicaStatus) => tombstone !== undefined && tombstone.run >= run;
+    const hasLost = (status: ReplicaStatus) => status.state === "unknown" && status.wasStored && !hasTombstone(status);
+    if (all.some(hasLost)) return Number.POSITIVE_INFINITY;
+    const certainCount = all.filter((status) => lacks(status) && hasTombstone(status)).length;
+    return Math.max(memberCount, this.options.view().nodes.length) - certainCount;
   }
 
   /**
@@ -53,9 +61,10 @@ export class CollectedBlobs {
    * holder must know that its own replica is older: its disk had not heard of that clean-up when the process started,
    * and the process has not used the replica since.
    *
-   * That leaves an earlier process on the same disk, which may have stored an upload in the seconds before it fetched
-   * the metadata, and then crashed. Such an upload has a whole write quorum of replicas, so the holder also asks all
-   * members, and keeps its replica unless there are fewer. In doubt the blob comes back, until the next clean-up.
+   * Even an old replica may be needed. The blob may have been uploaded again, and this replica be the last one after a
+   * failure. Or an earlier process on the same disk has stored an upload in the seconds before it fetched the metadata.
+   * So the holder also asks all members, and deletes its replica only if their tombstones rule out an upload. It waits
+   * for silent members as long as repair would. In doubt the blob comes back, until the next clean-up.
    */
   async permitRepair(key: Key, statuses: ReplicaStatuses, signal: AbortSignal): Promise<RepairPermit> {
     const { localPeer, participant, runNumbers, view, log } = this.options;
@@ -66,16 +75,17 @@ export class CollectedBlobs {
     if (tombstone && !isHolder) return "later";
 
     if (tombstone && tombstone.run > runNumbers.atStart && !uses.mayHaveSince(key, uses.sinceMs)) {
-      const all = [...((await this.askAll([key], signal)).get(key)?.values() ?? [])];
-      const holderCount = all.filter(isPresent).length;
-      const mayHoldCount = view().nodes.length - all.filter(lacks).length;
-      if (mayHoldCount < view().writeQuorum) {
+      const answers = (await this.askAll([key], signal)).get(key) as ReplicaStatuses;
+      const { nodes, leastReplicas } = view();
+      const doubtfulCount = this.doubtfulCount(tombstone, answers);
+      if (doubtfulCount < leastReplicas) {
         const gone = await participant.deleteUnused([key], tombstone, uses.sinceMs);
         if (!gone.has(key)) return "later";
         log.info({ key }, `deleted the replica of ${key}, which a clean-up had collected while this disk was away`);
         return "deleted";
       }
-      if (holderCount < view().writeQuorum) return "later";
+      const expected = nodes.filter(({ uuid, live, awaited }) => (live || awaited) && !answers.has(uuid));
+      if (doubtfulCount - expected.length < leastReplicas) return "later";
     }
     return this.claim(key, isHolder) ? "now" : "later";
   }
