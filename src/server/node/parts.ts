@@ -134,12 +134,13 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const objectLayer = buildObjects({ ...dependencies, ...replicas, ...members, metastore, blobs, settings: config });
   const { objects, replicator, sidecars, collector } = objectLayer;
   const { buckets, history } = objects;
+  const view = () => members.cluster.view();
+  const services = { metastore, replicator, buckets, view, clock, random, log };
   const historyGivesWay = config.CASK_HISTORY_GIVES_WAY;
-  const reclaimer = new SpaceReclaimer({ metastore, buckets, history, historyGivesWay, writes, collector, clock, log });
+  const reclaimer = new SpaceReclaimer({ ...services, history, historyGivesWay, writes, collector });
   const foreground = new ForegroundLoad(clock);
   const rate = rates.newLimit("CASK_SCRUB_RATE");
-  const orphans = new Orphans({ buckets, metastore, replicator, sidecars, backend, rate, foreground, clock, log });
-  const view = () => members.cluster.view();
+  const orphans = new Orphans({ ...services, sidecars, backend, rate, foreground });
   const erasure = new Erasure({
     ...opened,
     metastore,
@@ -150,17 +151,12 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     onCorrupt: (key) => replicas.queue.add(key, 1),
   });
   const cleanUp = buildCleanUp({
+    ...services,
     localPeer: replicas.localPeer,
     inventory: backend,
     backend: opened.backend,
     cache: blobs.cache,
     lastRemovalMs: () => members.cluster.lastRemovalMs,
-    metastore,
-    replicator,
-    view,
-    clock,
-    random,
-    log,
   });
   return {
     ...dependencies,
@@ -242,6 +238,7 @@ function buildWorkers({
   orphans,
   erasure,
   fullDisk,
+  reclaimer,
   clock,
   random,
   log,
@@ -257,6 +254,7 @@ function buildWorkers({
     }
     await replicas.writes.check();
     await fullDisk.check();
+    reclaimer.makeRoomForPeer();
     return "idle";
   });
   const names = worker("lost names", NAMES_LOOK_EVERY_MS, (signal) => orphans.check(signal));

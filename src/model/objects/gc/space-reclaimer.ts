@@ -21,8 +21,14 @@ const UPLOAD_WAIT_MS = 20_000;
 /** After a search that removed nothing, uploads don't repeat it for this time. */
 const PAUSE_MS = 1_000;
 
-export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "clock" | "log"> {
-  readonly collector: Pick<GarbageCollector, "removeEarly" | "removeLeftovers">;
+/** A node that has no room for metadata gets this time to make some by itself. */
+export const PEER_PATIENCE_MS = 60_000;
+
+/** Such a node must search all its replicas for the removed ones, so more history goes only after this time. */
+export const FOR_PEER_EVERY_MS = 3_600_000;
+
+export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "view" | "clock" | "log"> {
+  readonly collector: Pick<GarbageCollector, "removeEarly" | "removeLeftovers" | "isFirst">;
   readonly history: Pick<History, "reclaimedUntilMs">;
   readonly writes: Pick<WriteState, "lackingBytes" | "look" | "volume" | "soonFreeBytes">;
   /** CASK_HISTORY_GIVES_WAY. */
@@ -39,6 +45,8 @@ export class SpaceReclaimer {
   private compactionDueMs = Number.NEGATIVE_INFINITY;
   private leftoversDueMs = Number.NEGATIVE_INFINITY;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
+  /** Set while a peer has no room for metadata. */
+  private forPeerDueMs: number | undefined;
 
   constructor(options: SpaceReclaimerOptions) {
     this.options = options;
@@ -52,14 +60,42 @@ export class SpaceReclaimer {
     while (this.wantedBytes(sizeBytes) > 0 && clock.nowMs() >= this.pausedUntilMs && clock.nowMs() < endMs) {
       const hasLeftoversDue = clock.nowMs() >= this.leftoversDueMs;
       if (!hasLeftoversDue && (!historyGivesWay || this.isHopeless(sizeBytes))) return;
-      this.round ??= this.giveWay(() =>
-        hasLeftoversDue ? this.removeLeftovers() : this.removeHistory(sizeBytes),
-      ).finally(() => {
-        this.round = undefined;
-      });
+      const round = this.joinRound(() => (hasLeftoversDue ? this.removeLeftovers() : this.removeHistory(sizeBytes)));
       if (writes.lackingBytes(sizeBytes) <= 0) return;
-      await untilAny(clock, endMs - clock.nowMs(), [this.round], () => false);
+      await untilAny(clock, endMs - clock.nowMs(), [round], () => false);
     }
+  }
+
+  /**
+   * Removes the oldest history on behalf of a peer that has no room for metadata. Must be called every few seconds.
+   *
+   * That peer can't do it. It stores no more changes, so it misses deletions, and would not know of a backup that needs
+   * the history. But it does drop the replicas that the others have collected (`dht/repair/handover.ts`). One node of
+   * the cluster removes as much as CASK_KEEP_FREE, which is less than the peer would if it could.
+   */
+  makeRoomForPeer(): void {
+    const { view, writes, collector, historyGivesWay, clock } = this.options;
+    const { nodes, self } = view();
+    const peer = nodes.find(({ uuid, live, shortage }) => uuid !== self && live && shortage === "metadata");
+    const { volume } = writes;
+    if (!peer || !volume || !historyGivesWay) {
+      this.forPeerDueMs = undefined;
+      return;
+    }
+    this.forPeerDueMs ??= clock.nowMs() + PEER_PATIENCE_MS;
+    if (clock.nowMs() < this.forPeerDueMs || !collector.isFirst()) return;
+    void this.joinRound(async () => {
+      const hasRemoved = await this.removeOldest(volume.keepFreeBytes, `the disk of ${peer.baseUrl}`);
+      this.forPeerDueMs = clock.nowMs() + (hasRemoved ? FOR_PEER_EVERY_MS : PEER_PATIENCE_MS);
+    });
+  }
+
+  /** Begins a round with `remove`, unless one is running. Never rejects. */
+  private joinRound(remove: () => Promise<void>): Promise<void> {
+    this.round ??= this.giveWay(remove).finally(() => {
+      this.round = undefined;
+    });
+    return this.round;
   }
 
   /** What must be freed, so that the volume has room for its history after an upload. */
@@ -99,12 +135,12 @@ export class SpaceReclaimer {
     const sizeBytes = this.wantedBytes(uploadBytes) - writes.soonFreeBytes;
     // Compaction may free enough, also of what the last round has removed.
     if (sizeBytes <= 0 || clock.nowMs() < this.compactionDueMs) await clock.sleep(PAUSE_MS);
-    else if (await this.removeOldest(sizeBytes)) this.compactionDueMs = clock.nowMs() + COMPACTION_MS;
+    else if (await this.removeOldest(sizeBytes, "the disk")) this.compactionDueMs = clock.nowMs() + COMPACTION_MS;
     else this.pausedUntilMs = clock.nowMs() + PAUSE_MS;
   }
 
   /** Returns whether it removed any object. */
-  private async removeOldest(sizeBytes: number): Promise<boolean> {
+  private async removeOldest(sizeBytes: number, disk: string): Promise<boolean> {
     const { metastore, buckets, collector, history, log } = this.options;
     const nowMs = metastore.clock.certainMs();
     if (nowMs === null) return false;
@@ -112,7 +148,7 @@ export class SpaceReclaimer {
     if (untilMs === null || (await collector.removeEarly(untilMs)) === 0) return false;
     history.reclaimedUntilMs = Math.max(history.reclaimedUntilMs, untilMs);
     const until = new Date(untilMs).toISOString();
-    log.warn({}, `the disk is nearly full: removed objects that were deleted or replaced until ${until}. Add space`);
+    log.warn({}, `${disk} is nearly full: removed objects that were deleted or replaced until ${until}. Add space`);
     return true;
   }
 }

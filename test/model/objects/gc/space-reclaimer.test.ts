@@ -1,6 +1,11 @@
 import { MIB } from "../../../../src/core/limits.ts";
 import { reserveFor } from "../../../../src/core/space-policy.ts";
-import { SpaceReclaimer } from "../../../../src/model/objects/gc/space-reclaimer.ts";
+import {
+  FOR_PEER_EVERY_MS,
+  KEPT_MIN_MS,
+  PEER_PATIENCE_MS,
+  SpaceReclaimer,
+} from "../../../../src/model/objects/gc/space-reclaimer.ts";
 import { ManualClock, settle } from "../../../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../../../support/fakes/stub.ts";
 
@@ -44,3 +49,70 @@ test.each([
     expect(takenBytes).toBe(historyBytes);
   },
 );
+
+describe("a node with room, beside a peer that has none for metadata,", () => {
+  const KEEP_FREE_BYTES = 10 * MIB;
+
+  function setUp({ shortage = "metadata", live = true, isFirst = true, historyGivesWay = true } = {}) {
+    const clock = new ManualClock();
+    const peer = { uuid: "full", baseUrl: "http://full", live, shortage };
+    const endOfOldest = jest.fn(() => 1);
+    const removeEarly = jest.fn(async () => 1);
+    const log = spyLog();
+    const reclaimer = new SpaceReclaimer(
+      stub({
+        metastore: { clock: { certainMs: () => 0 }, table: { endOfOldest } },
+        buckets: { ownKeepMs: () => new Map([["archive", 1]]) },
+        view: () => ({ self: "own", nodes: [{ uuid: "own", live: true }, peer] }),
+        collector: { removeEarly, isFirst: () => isFirst },
+        history: { reclaimedUntilMs: 0 },
+        writes: { volume: { keepFreeBytes: KEEP_FREE_BYTES }, look: async () => undefined },
+        historyGivesWay,
+        clock,
+        log,
+      }),
+    );
+    const checkAfter = async (ms: number) => {
+      await clock.advance(ms);
+      reclaimer.makeRoomForPeer();
+      await settle();
+    };
+    return { peer, endOfOldest, removeEarly, log, checkAfter };
+  }
+
+  test("removes the oldest history after a minute, and more only after an hour", async () => {
+    const { endOfOldest, removeEarly, log, checkAfter } = setUp();
+    await checkAfter(0);
+    await checkAfter(PEER_PATIENCE_MS - 1);
+    expect(removeEarly).not.toHaveBeenCalled();
+
+    await checkAfter(1);
+    await checkAfter(FOR_PEER_EVERY_MS - 1);
+    expect(endOfOldest.mock.calls).toEqual([[KEEP_FREE_BYTES, -KEPT_MIN_MS, ["archive"]]]);
+    expect(removeEarly).toHaveBeenCalledTimes(1);
+    expect(log.warn).toHaveBeenCalledWith({}, expect.stringContaining("the disk of http://full is nearly full"));
+
+    await checkAfter(1);
+    expect(removeEarly).toHaveBeenCalledTimes(2);
+  });
+
+  test("waits anew if the peer has had room in between", async () => {
+    const { peer, removeEarly, checkAfter } = setUp();
+    await checkAfter(0);
+    peer.shortage = "rescue";
+    await checkAfter(PEER_PATIENCE_MS);
+    peer.shortage = "metadata";
+    await checkAfter(PEER_PATIENCE_MS);
+    expect(removeEarly).not.toHaveBeenCalled();
+  });
+
+  test.each([{ historyGivesWay: false }, { shortage: "rescue" }, { live: false }, { isFirst: false }])(
+    "keeps the history with %j",
+    async (situation) => {
+      const { removeEarly, checkAfter } = setUp(situation);
+      await checkAfter(0);
+      await checkAfter(FOR_PEER_EVERY_MS);
+      expect(removeEarly).not.toHaveBeenCalled();
+    },
+  );
+});
