@@ -36,6 +36,7 @@ import { hasTombstonesBefore, removeTombstonesBefore } from "./tombstones.ts";
 import { expanded, joinVector, vectorsFor } from "./version-vectors.ts";
 import { noteRemoval } from "./versions/erasure.ts";
 import { horizonMs, raiseHorizon } from "./versions/horizons.ts";
+import { notePurgedNonces } from "./versions/nonces.ts";
 import type { EndedEntry } from "./versions/purged-places.ts";
 
 /** A row is purged this long after its data is due, so that every node has removed the data by then. */
@@ -427,5 +428,7 @@ export function purge(db: SqliteFile, untilMs: number, stable: Vector, limit: nu
     purged[name] = Math.max(number, purged[name] ?? 0);
   }
   joinVector(db, "purged", purged);
+  const nonces = known.map(({ nonce }) => nonce);
+  notePurgedNonces(db, nonces);
   return known.length;
 }

@@ -58,7 +58,7 @@ export function supersedes(offered: RowCopy, stored: RowCopy): boolean {
   const a = progressOf(offered);
   const b = progressOf(stored);
   const difference =
-    // A restore may reuse the id of a deleted version. The restored row has a greater nonce.
+    // A restore may reuse the id of a deleted version. The restored row has a greater nonce (`versions/nonces.ts`).
     compareTexts(a.nonce, b.nonce) ||
     // Nothing undoes a change of the object lock, not even a second completion of a multipart upload.
     a.lockChangedMs - b.lockChangedMs ||

@@ -27,6 +27,7 @@ import * as erasure from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
 import * as imported from "./versions/imported.ts";
 import { lastAclChangeMs } from "./versions/inheritance.ts";
+import { newNonce } from "./versions/nonces.ts";
 import * as placing from "./versions/placing.ts";
 import * as past from "./versions/point-in-time.ts";
 import * as purgedPlaces from "./versions/purged-places.ts";
@@ -75,6 +76,7 @@ const QUERIES = {
   isFencedOff,
   standingFences,
   lastAclChangeMs,
+  newNonce,
   checkRecords: recordRows.checkRecords,
   idAhead: lists.idAhead,
   rearrangedBy,

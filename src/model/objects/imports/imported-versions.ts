@@ -85,7 +85,8 @@ export class ImportedVersions {
       const row = metastore.table.version(id);
       if (row?.state === "live") return null;
       if (metastore.table.wasDeletedInCask(id, since)) throw refused(CHANGED_IN_CASK);
-      return { id, nonce: row?.state === "open" ? row.details.nonce : metastore.newId() };
+      const nonce = row?.state === "open" ? row.details.nonce : metastore.table.newNonce(id, metastore.newId());
+      return { id, nonce };
     });
   }
 

@@ -54,7 +54,8 @@ export class RestoredVersions {
         if (row?.state === "live") return null;
         if (!isVersioned && metastore.table.hasNullVersion(bucket, name)) throw superseded();
         const placement = id === saved.id ? undefined : withExplicitOrder(saved);
-        return { id, nonce: row?.details.nonce ?? metastore.newId(), placement };
+        const nonce = row?.details.nonce ?? metastore.table.newNonce(id, metastore.newId());
+        return { id, nonce, placement };
       }
     };
     return replicator.read(query, { scope: { bucket, name, hasHistory: () => true }, what: "the versions" });

@@ -46,6 +46,11 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     ["model/metadata/store/merge-rule.ts", "compareTexts(a.nonce, b.nonce) ||", ""],
   ],
   [
+    "purged-nonce-noted",
+    "a node forgets the nonce of a row that it purges, so a second restore may get a smaller one",
+    ["model/metadata/store/gc.ts", "notePurgedNonces(db, nonces);", ""],
+  ],
+  [
     "old-copy-noticed",
     "a node that receives a change of its own which it lacks stays complete",
     ["model/metadata/store/apply-answer.ts", "seen)) markIncomplete(db);", "seen)) db.owner.trim();"],
@@ -112,4 +117,6 @@ export const PAST_MUTANTS = RULES.map(([name, what, ...edits]) => ({
   hunter: "past" as const,
   // None of the first 300 seeds reveals this one.
   ...(name === "keep-by-certain-time" && { test: "test/model/objects/versions/history.test.ts" }),
+  // Too few seeds reveal this one to rely on them.
+  ...(name === "purged-nonce-noted" && { test: "test/model/objects/versions/reused-ids.test.ts" }),
 }));

@@ -22,6 +22,7 @@ import type { SqliteFile } from "../sqlite-file.ts";
 import { expanded } from "../version-vectors.ts";
 import { arrange, isOfHistory } from "./current-version.ts";
 import { refusalByLock } from "./locks.ts";
+import { newNonce } from "./nonces.ts";
 import type { Placement } from "./placing.ts";
 import { versioningOf } from "./versioning.ts";
 
@@ -121,7 +122,7 @@ export function placeImported(db: SqliteFile, row: NewVersion, placement: Placem
     foreignId: placement.foreignId,
     restoreReadingsMs: db.timesMs,
     // A delete marker needs a nonce to win against a former row with its id.
-    nonce: isMarker ? idAt(db.nowMs) : undefined,
+    nonce: isMarker ? newNonce(db, id, idAt(db.nowMs)) : undefined,
   });
   publishOrdered(db, { ...row, details });
   return null;

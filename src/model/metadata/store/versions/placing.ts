@@ -12,6 +12,7 @@ import { compareOrders, idAt, LOWEST_ORDER } from "../order.ts";
 import { liveRowOf, rowOf, update } from "../rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { latestVersionOf } from "./current-version.ts";
+import { newNonce } from "./nonces.ts";
 
 /** A version's position among those of its object. Snapshots and restore requests carry it in the stored spelling. */
 export interface Placement extends Pick<StoredDetails, "isVersioned" | "timesMs" | "foreignId" | "order"> {
@@ -30,7 +31,7 @@ export function place(db: SqliteFile, row: NewVersion, placement: Placement): bo
   const hidesNewer =
     latest && latest.publication.atMs > saved.atMs && compareOrders({ id, publication: saved }, latest) > 0;
   // A delete marker has no blob, and so no nonce yet. It needs one to win against a former row that is not purged.
-  const nonce = detailsOf(row.details).nonce === undefined ? idAt(db.nowMs) : undefined;
+  const nonce = detailsOf(row.details).nonce === undefined ? newNonce(db, id, idAt(db.nowMs)) : undefined;
   const details = publishedDetails(row, {
     atMs: saved.atMs,
     order: hidesNewer ? LOWEST_ORDER : placement.order && saved.order,

@@ -1,0 +1,77 @@
+import { DAY_MS } from "../../../../src/core/limits.ts";
+import { markerOf } from "../../../../src/model/metadata/store/format/codec.ts";
+import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";
+import { storeAsBacklog } from "../../../support/metadata/answers.ts";
+import { WrittenTable } from "../../../support/metadata/written-table.ts";
+
+const LOCATION = { bucket: "docs", name: "a" };
+const PLACEMENT = { shownMs: 5, isVersioned: true, foreignId: "foreign" };
+const NOW_MS = 1_700_000_000_000;
+
+function copy(from: MetadataTable, to: MetadataTable): void {
+  storeAsBacklog(to, [...from.answer(to.versionVector(), NOW_MS)]);
+}
+
+/** Returns a table with one version, and the id that its delete marker gets when it expires. */
+function withVersion() {
+  const written = new WrittenTable();
+  const { table } = written;
+  table.nowMs = NOW_MS;
+  written.enableVersioning();
+  const versionId = written.put(LOCATION.name);
+
+  const scratch = openTable(":memory:", "scratch");
+  copy(table, scratch);
+  scratch.endAll([versionId]);
+  const marker = scratch.listVersions(LOCATION.bucket, { limit: 9 }).files.find(({ id }) => id !== versionId);
+  return { table, versionId, markerId: marker?.id as string };
+}
+
+type Ids = Omit<ReturnType<typeof withVersion>, "table">;
+
+const restore = (table: MetadataTable, { markerId }: Ids) =>
+  table.place(markerOf({ ...LOCATION, id: markerId }), PLACEMENT);
+
+const importMarker = (table: MetadataTable, { markerId }: Ids) =>
+  table.placeImported(markerOf({ ...LOCATION, id: markerId }), PLACEMENT, table.versionVector());
+
+const expire = (table: MetadataTable, { versionId }: Ids) => table.endAll([versionId]);
+
+describe.each([
+  { writer: "a restore", write: restore },
+  { writer: "an import", write: importMarker },
+  { writer: "an expiry", write: expire },
+])("a delete marker of $writer wins against a former one whose nonce is in the future", ({ write }) => {
+  /** `table` has purged the former marker, and `peer` has not. */
+  function afterPurge() {
+    const { table, ...ids } = withVersion();
+    table.nowMs = NOW_MS + 365 * DAY_MS;
+    restore(table, ids);
+    table.nowMs = NOW_MS + 1_000;
+    table.end(ids.markerId, "destroyed");
+    const peer = openTable(":memory:", "peer");
+    copy(table, peer);
+    table.endRemoval([ids.markerId]);
+    table.purge(table.nowMs, table.versionVector(), 9);
+    expect(table.version(ids.markerId)).toBeNull();
+    expect(peer.version(ids.markerId)?.state).toBe("gone");
+    return { table, peer, ids };
+  }
+
+  test("if its node has purged that one", () => {
+    const { table, peer, ids } = afterPurge();
+    write(table, ids);
+    copy(table, peer);
+    expect(peer.version(ids.markerId)?.state).toBe("live");
+  });
+
+  test("if its node is new, and never had that one", () => {
+    const { table, peer, ids } = afterPurge();
+    const added = openTable(":memory:", "added");
+    added.nowMs = table.nowMs;
+    copy(table, added);
+    write(added, ids);
+    copy(added, peer);
+    expect(peer.version(ids.markerId)?.state).toBe("live");
+  });
+});
