@@ -23,14 +23,15 @@ export async function rollBackAndUndo(parts: Parts, bucket: Bucket, toMs: number
   const beforeMs = machines.nowMs;
   const printedMs = (host.node as NamesNode).objects.backups.wallMs();
   await machines.world.pass(10);
-  const changed = await rollBack(parts, host, bucket, toMs);
+  const changed = (await rollBack(parts, host, bucket, toMs))?.changed;
   if (!changed?.length) return;
   machines.events.note("rollback changed a file");
   if (machines.chance(0.3)) return;
   await machines.skip(machines.duration(2 * MINUTE_MS, 3 * DAY_MS));
   const undoing = machines.pick(machines.running);
-  if (!(await rollBack(parts, undoing, bucket, printedMs)) || !parts.judge.isKept(undoing, bucket, beforeMs)) return;
-  for (const name of changed.filter((each) => !each.expiresNear(beforeMs))) {
+  const undone = await rollBack(parts, undoing, bucket, printedMs);
+  if (!undone || !parts.judge.isKept(undoing, bucket, beforeMs)) return;
+  for (const name of changed.filter((each) => !each.expiresNear(beforeMs) && !undone.skipped.includes(each))) {
     const before = name.valueAt(beforeMs);
     const now = name.valueAt(machines.nowMs);
     if (now !== before) throw new Breach(`the undo of a rollback leaves ${now} in ${name}, instead of ${before}`);
@@ -38,8 +39,14 @@ export async function rollBackAndUndo(parts: Parts, bucket: Bucket, toMs: number
   }
 }
 
-/** Returns the names that it has changed, or null if a request failed. */
-async function rollBack(parts: Parts, host: Host, bucket: Bucket, toMs: number): Promise<Name[] | null> {
+interface RolledBack {
+  readonly changed: readonly Name[];
+  /** The simulator has sent no request for these, because an expiry was too near to judge their step. */
+  readonly skipped: readonly Name[];
+}
+
+/** Returns null if a request failed. */
+async function rollBack(parts: Parts, host: Host, bucket: Bucket, toMs: number): Promise<RolledBack | null> {
   const { machines, truth, judge } = parts;
   const listing = await machines.ask(host, ({ objects }) => objects.history.listChanges(bucket, ALL, toMs));
   const listed =
@@ -51,8 +58,12 @@ async function rollBack(parts: Parts, host: Host, bucket: Bucket, toMs: number):
   }
   const isKept = judge.isKept(host, bucket, toMs);
   const changed: Name[] = [];
+  const skipped: Name[] = [];
   for (const name of truth.judged(bucket)) {
-    if (name.expiresNear(toMs) || name.expiresNear(machines.nowMs)) continue;
+    if (name.expiresNear(toMs) || name.expiresNear(machines.nowMs)) {
+      skipped.push(name);
+      continue;
+    }
     const entry = listing.files.find((file) => file.name === name.name);
     const then = name.valueAt(toMs);
     const now = name.valueAt(machines.nowMs);
@@ -71,7 +82,7 @@ async function rollBack(parts: Parts, host: Host, bucket: Bucket, toMs: number):
     if (!(await undo(parts, host, name, entry, isKept))) return null;
     changed.push(name);
   }
-  return changed;
+  return { changed, skipped };
 }
 
 /** As `undo` of the library, and the request that it sends. Returns whether the name has changed. */
