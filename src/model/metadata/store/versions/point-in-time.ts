@@ -160,7 +160,7 @@ class Past {
     const location = { bucket: this.bucket, name };
     let isUncertain = false;
     const object = yield* this.versionAt(location, parse, (times, version, event) => {
-      const answer = this.hasHappened(times, version);
+      const answer = this.hasHappened(times, version, event);
       isUncertain ||= answer === undefined;
       return answer ?? (event === "begin" && !isDeleteMarker(version));
     });
@@ -168,11 +168,14 @@ class Past {
   }
 
   /** Whether a change with the clock readings `times` took place by `atMs`. Undefined if they don't tell. */
-  private hasHappened(times: readonly number[], { changedMs }: Version): boolean | undefined {
+  private hasHappened(times: readonly number[], { changedMs }: Version, event: "begin" | "end"): boolean | undefined {
     const { atMs, nowMs } = this;
     // This node knew of the change by then, so a clock that showed a later time was wrong.
     const knownMs = Math.min(changedMs, nowMs);
-    const possible = times.filter((ms) => ms <= nowMs + DIFFERENCE_MAX_MS);
+    // Only `correctPast` rules out one of an end's readings for good. Otherwise it counts again when its time comes,
+    // and a rollback that has relied on the other reading can't be undone.
+    const isUndecidedEnd = event === "end" && times.length > 1;
+    const possible = isUndecidedEnd ? times : times.filter((ms) => ms <= nowMs + DIFFERENCE_MAX_MS);
     if (atMs >= nowMs || atMs >= (possible.at(-1) ?? knownMs)) return true;
     const earliestMs = times[0] as number;
     return atMs < earliestMs && earliestMs <= knownMs + DIFFERENCE_MAX_MS ? false : undefined;
