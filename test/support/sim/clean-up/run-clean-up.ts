@@ -26,6 +26,7 @@ export const EVENTS = [
 
 const ROUNDS_COUNT = 3;
 const STORM_MS = 90_000;
+const FAULT_MAX_MS = 12_000;
 
 /**
  * Clean-ups beside uploads of the same contents, with crashes, partitions and returning disks. The judge requires:
@@ -112,7 +113,7 @@ class Run {
   private fault(host = this.site.pick(this.site.members)): void {
     const { site } = this;
     const { cluster } = site;
-    const lastsMs = site.between(300, 12_000);
+    const lastsMs = site.between(300, FAULT_MAX_MS);
     const kind = site.pick(["crash", "crash", "partition", "partition", "freeze"] as const);
     cluster.count(`fault: ${kind}`);
     cluster.say(`${kind} of ${host.uuid} for ${lastsMs} ms`);
@@ -196,8 +197,20 @@ class Run {
       this.fault(faulty);
       // After a second start, the node can't tell its old replicas from uploads, and must keep them.
       if (host.run !== runBefore) this.excuseReplicasOn(host.disk);
+      else requests.push(this.excuseIfPeerStaysAway(host));
     }
     await this.during(Promise.all(requests));
+  }
+
+  /** A peer that is down for longer than CASK_REPAIR_GRACE may have held a new upload, which must then be repaired. */
+  private async excuseIfPeerStaysAway(host: Host): Promise<void> {
+    const { site } = this;
+    const endMs = site.cluster.time.nowMs + FAULT_MAX_MS + 1_000;
+    while (site.cluster.time.nowMs < endMs) {
+      await site.sleep(100);
+      const nodes = host.run?.ready ? host.run.cluster.view().nodes : [];
+      if (nodes.some(({ live, awaited }) => !live && !awaited)) this.excuseReplicasOn(host.disk);
+    }
   }
 
   private excuseReplicasOn(disk: SimDisk): void {
