@@ -46,7 +46,6 @@ import type { SqliteFile } from "./sqlite-file.ts";
 import { nextChange } from "./version-vectors.ts";
 import { arrange, isOfHistory, latestNoncurrent } from "./versions/current-version.ts";
 import { applyInheritance } from "./versions/inheritance.ts";
-import { winningNonce } from "./versions/nonces.ts";
 import { isVersioned, versioningDetailsFor, versioningOf } from "./versions/versioning.ts";
 
 /** Changes that share one transaction. */
@@ -261,7 +260,6 @@ export function expire(db: SqliteFile, id: string): void {
     order: orderAfter(publishedIn(row).publication.order),
     isVersioned: versioned,
     clockReadingsMs: readingsToStore(db, atMs),
-    nonce: winningNonce(db, marker.id), // a former marker with this id may have come from a backup
     eventStamp: newStamp(db, bucket),
   };
   publishOrdered(db, { ...marker, details: publishedDetails(marker, publication) });

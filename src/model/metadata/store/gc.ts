@@ -422,13 +422,12 @@ export function purge(db: SqliteFile, untilMs: number, stable: Vector, limit: nu
     const isSeen = (seenByAll[name] ?? 0) >= number;
     return isSeen && partRows(db, id, GONE).length === 0; // parts need the row to tell which blobs to remove
   });
+  notePurgedNonces(db, known);
   const purged: Record<string, number> = {};
   for (const { id, name, number } of known) {
     db.run("DELETE FROM versions WHERE id = ?", id);
     purged[name] = Math.max(number, purged[name] ?? 0);
   }
   joinVector(db, "purged", purged);
-  const nonces = known.map(({ nonce }) => nonce);
-  notePurgedNonces(db, nonces);
   return known.length;
 }

@@ -35,12 +35,9 @@ const restore = (table: MetadataTable, { markerId }: Ids) =>
 const importMarker = (table: MetadataTable, { markerId }: Ids) =>
   table.placeImported(markerOf({ ...LOCATION, id: markerId }), PLACEMENT, table.versionVector());
 
-const expire = (table: MetadataTable, { versionId }: Ids) => table.endAll([versionId]);
-
 describe.each([
   { writer: "a restore", write: restore },
   { writer: "an import", write: importMarker },
-  { writer: "an expiry", write: expire },
 ])("a delete marker of $writer wins against a former one whose nonce is in the future", ({ write }) => {
   /** `table` has purged the former marker, and `peer` has not. */
   function afterPurge() {
@@ -74,4 +71,23 @@ describe.each([
     copy(added, peer);
     expect(peer.version(ids.markerId)?.state).toBe("live");
   });
+});
+
+test("a late expiry does not bring back a delete marker that a user has deleted, whatever its node has purged", () => {
+  const { table: late, versionId, markerId } = withVersion();
+  const other = openTable(":memory:", "other");
+  copy(late, other);
+  const purgedId = "1".repeat(32);
+  late.place(markerOf({ ...LOCATION, name: "b", id: purgedId }), PLACEMENT);
+  late.end(purgedId, "destroyed");
+  late.endRemoval([purgedId]);
+  expect(late.purge(late.nowMs + DAY_MS, late.versionVector(), 9)).toBe(1);
+  late.endAll([versionId]);
+
+  other.nowMs = NOW_MS + 60_000;
+  other.endAll([versionId]);
+  other.end(markerId, "destroyed");
+  copy(late, other);
+  copy(other, late);
+  expect([late, other].map((table) => table.version(markerId)?.state)).toEqual(["gone", "gone"]);
 });

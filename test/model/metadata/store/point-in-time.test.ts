@@ -23,6 +23,8 @@ test("a rollback brings back a version that was deleted under clock skew only wh
 
   table.nowMs = ROLLBACK_MS;
   expect(changesSince(CREATED_MS + MINUTE_MS)).toEqual(["unknown"]);
+  const asOf = { limit: 9, atMs: DELETED_MS + MINUTE_MS, nowMs: table.nowMs, isKept: true };
+  expect(table.listAt("docs", asOf).files).toEqual([]); // a read has nothing to undo, and need not wait
   table.correctPast("regular");
   expect(changesSince(CREATED_MS + MINUTE_MS)).toEqual(["deleted"]);
 

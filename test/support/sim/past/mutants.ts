@@ -48,7 +48,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "purged-nonce-noted",
     "a node forgets the nonce of a row that it purges, so a second restore may get a smaller one",
-    ["model/metadata/store/gc.ts", "notePurgedNonces(db, nonces);", ""],
+    ["model/metadata/store/gc.ts", "notePurgedNonces(db, known);", ""],
   ],
   [
     "old-copy-noticed",

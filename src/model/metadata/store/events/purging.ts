@@ -15,15 +15,13 @@ interface RemovedRow extends Pick<NumberedRow, "id" | "bucket" | "changed_ms" | 
   readonly name: string;
   readonly publicationStamp: string | null;
   readonly endingStamp: string | null;
-  readonly nonce: string | null;
 }
 
 /** The row after which the next scan resumes. */
 const lastScanned = new WeakMap<SqliteFile, RemovedRow>();
 
 const REMOVED = `SELECT id, bucket, changed_ms, number, (SELECT name FROM series WHERE id = series) AS name,
-    ${stampIn("born")} AS publicationStamp, ${stampIn("ended")} AS endingStamp,
-    (CASE WHEN json_valid(details) THEN details ->> '$.nonce' END) AS nonce
+    ${stampIn("born")} AS publicationStamp, ${stampIn("ended")} AS endingStamp
   FROM versions WHERE state = ${GONE} AND removed = 1 AND changed_ms <= ? AND (changed_ms, id) > (?, ?)
   ORDER BY changed_ms, id`;
 

@@ -87,7 +87,12 @@ export function listChanges(db: SqliteFile, bucket: string, options: AtOptions) 
   }
   // Undoing a rollback needs the present state, which is uncertain while a skewed timestamp is about to be reached.
   const { nowMs = Number.MAX_SAFE_INTEGER } = options;
-  const present = new Past(db, bucket, { limit: 1, atMs: nowMs, nowMs: nowMs + DIFFERENCE_MAX_MS, isKept: true });
+  const present = new Past(db, bucket, {
+    atMs: nowMs,
+    nowMs: nowMs + DIFFERENCE_MAX_MS,
+    isKept: true,
+    countsFutureEnds: true,
+  });
   const unexpired = isUnexpired(options);
   const unchanged = { ...unexpired, sql: `${unexpired.sql} AND ${HAD_ITS_ACL}` };
   return listKeys<ChangedObject>(db, bucket, past.keySources(unchanged), options, function* (name, parse) {
@@ -111,6 +116,14 @@ function isUnexpired({ nowMs = Number.MAX_SAFE_INTEGER, ttlSeconds = null }: AtO
   return { sql: `ifnull(expires_ms, ${MODIFIED} + :ttlMs) > :soonMs`, values: { soonMs, ttlMs: 1_000 * ttlSeconds } };
 }
 
+interface PastOptions extends Pick<AtOptions, "atMs" | "nowMs" | "isKept"> {
+  /**
+   * Whether a clock reading in the future counts among several of one end. It becomes plausible once its time arrives,
+   * unless `correctPast` has ruled it out. A rollback that had ignored it could then not be undone.
+   */
+  readonly countsFutureEnds?: boolean;
+}
+
 /** One bucket at one time. */
 class Past {
   private readonly db: SqliteFile;
@@ -118,15 +131,18 @@ class Past {
   private readonly atMs: number;
   private readonly nowMs: number;
   private readonly isKept: boolean;
+  private readonly countsFutureEnds: boolean;
   private readonly removedUntilMs: number;
   private readonly hasPurgedPlaces: boolean;
 
-  constructor(db: SqliteFile, bucket: string, { atMs, nowMs = Number.MAX_SAFE_INTEGER, isKept = false }: AtOptions) {
+  constructor(db: SqliteFile, bucket: string, options: PastOptions) {
+    const { atMs, nowMs = Number.MAX_SAFE_INTEGER, isKept = false, countsFutureEnds = false } = options;
     this.db = db;
     this.bucket = bucket;
     this.atMs = Math.min(atMs, nowMs);
     this.nowMs = nowMs;
     this.isKept = isKept;
+    this.countsFutureEnds = countsFutureEnds;
     this.removedUntilMs = horizonMs(db, bucket, nowMs);
     this.hasPurgedPlaces = hasPurgedPlaces(db, bucket);
   }
@@ -172,9 +188,7 @@ class Past {
     const { atMs, nowMs } = this;
     // This node knew of the change by then, so a clock that showed a later time was wrong.
     const knownMs = Math.min(changedMs, nowMs);
-    // Only `correctPast` rules out one of an end's readings for good. Otherwise it counts again when its time comes,
-    // and a rollback that has relied on the other reading can't be undone.
-    const isUndecidedEnd = event === "end" && times.length > 1;
+    const isUndecidedEnd = this.countsFutureEnds && event === "end" && times.length > 1;
     const possible = isUndecidedEnd ? times : times.filter((ms) => ms <= nowMs + DIFFERENCE_MAX_MS);
     if (atMs >= nowMs || atMs >= (possible.at(-1) ?? knownMs)) return true;
     const earliestMs = times[0] as number;
