@@ -28,10 +28,14 @@ const ROUNDS_COUNT = 3;
 const STORM_MS = 90_000;
 const FAULT_MAX_MS = 12_000;
 
+/** An upload may be acknowledged this long after a node has stored its replica. */
+const LATE_ANSWER_MS = 1_000;
+
 /**
  * Clean-ups beside uploads of the same contents, with crashes, partitions and returning disks. The judge requires:
  *
  * - A protected blob has an intact replica at all times, and never gets 404.
+ * - As long as no disk is lost, an upload keeps a write quorum of replicas, although a clean-up meets it.
  * - Once the cluster has come to rest, no disk has a collected blob, and no node serves it.
  * - Without faults, a clean-up finishes, and deletes the blobs that are old enough.
  */
@@ -51,6 +55,8 @@ export async function runCleanUp(seed: number): Promise<Outcome> {
 class Run {
   readonly site: Site;
   private readonly clients: Clients;
+  /** No disk has been taken away or put back since this time. */
+  private disksKeptSinceMs = 0;
 
   constructor(seed: number) {
     this.site = new Site(seed);
@@ -152,6 +158,7 @@ class Run {
     return () => {
       site.cluster.kill(host, "an old copy of its disk is put back", 500);
       host.disk = copy.crash(site.random);
+      this.disksKeptSinceMs = site.cluster.time.nowMs + LATE_ANSWER_MS;
       this.countReturn("old copy", copy);
       return host;
     };
@@ -163,6 +170,7 @@ class Run {
     const { cluster } = site;
     const host = site.pick(site.members);
     host.retired = true;
+    this.disksKeptSinceMs = cluster.time.nowMs + LATE_ANSWER_MS;
     cluster.kill(host, "it is removed", Number.POSITIVE_INFINITY);
     await this.during(site.sleep(30_000));
     await this.during(Promise.all(cluster.running().map((run) => run.cluster.forget(host.uuid))));
@@ -238,7 +246,7 @@ class Run {
 
   /** Lets time pass until the work has ended, and looks at the disks meanwhile. */
   private async during<T>(work: Promise<T>): Promise<T> {
-    const { cluster, ledger } = this.site;
+    const { cluster } = this.site;
     const progress = { hasEnded: false };
     const end = () => {
       progress.hasEnded = true;
@@ -246,11 +254,18 @@ class Run {
     work.then(end, end);
     while (!progress.hasEnded) {
       await cluster.pass(250);
-      const isStored = ({ blob }: Content) => this.site.members.some(({ disk }) => isGood(disk, blob));
-      const missing = ledger.inState("protected").find((content) => !isStored(content));
-      if (missing) throw new Violation(`the protected blob ${missing.blob.key} has no replica`);
+      this.requireReplicas();
       if (this.clients.problem) throw new Violation(this.clients.problem);
     }
     return work;
+  }
+
+  private requireReplicas(): void {
+    const { cluster, ledger, members } = this.site;
+    for (const { blob, acknowledgedMs } of ledger.inState("protected")) {
+      const neededCount = acknowledgedMs > this.disksKeptSinceMs ? cluster.settings.writeQuorum : 1;
+      const count = members.filter(({ disk }) => isGood(disk, blob)).length;
+      if (count < neededCount) throw new Violation(`the protected blob ${blob.key} has ${count} replicas`);
+    }
   }
 }
