@@ -86,8 +86,7 @@ async function violationOf(simulator: readonly string[], cwd: string): Promise<s
   const [line, seed = "1"] = /^found after (?:seed (\d+))?.*$/m.exec(stdout) ?? [];
   if (line === undefined) throw new Error(stderr === "" ? "all seeds pass" : `the simulator has failed: ${stderr}`);
 
-  const args = [...simulator, "--from", seed, "--seeds", "1"];
-  const control = await controls.getOrInsertComputed(args.join(" "), () => runNode(args, ROOT));
+  const control = await controlRun([...simulator, "--from", seed, "--seeds", "1"]);
   if (control.stdout.includes(": 0 with a violation")) return line;
   throw new Error(`the simulator also fails without the defect: ${control.stdout}${control.stderr}`);
 }
@@ -101,13 +100,23 @@ function runNode(args: readonly string[], cwd: string): Promise<Output> {
   });
 }
 
+/** A failure counts only if the same tests pass without the defect. */
 async function failureOf(test: string, cwd: string): Promise<string> {
-  const { stderr } = await runNode(["node_modules/.bin/jest", "-i", test], cwd);
-  const [summary] = /^Tests: .*\d+ passed/m.exec(stderr) ?? [];
-  if (!summary) throw new Error(`no test of ${test} has passed, so it shows nothing: ${stderr}`);
-  const [, count] = /(\d+) failed/.exec(summary) ?? [];
-  if (!count) throw new Error(`all tests in ${test} pass`);
+  const args = ["node_modules/.bin/jest", "-i", test];
+  const count = failedCountIn(await runNode(args, cwd));
+  if (count === 0) throw new Error(`all tests in ${test} pass`);
+  if (failedCountIn(await controlRun(args)) > 0) throw new Error(`${test} also fails without the defect`);
   return `found by ${count} of the tests in ${test}`;
+}
+
+function failedCountIn({ stderr }: Output): number {
+  const [summary] = /^Tests: .*\d+ passed/m.exec(stderr) ?? [];
+  if (!summary) throw new Error(`no test has passed, so the run shows nothing: ${stderr}`);
+  return Number(/(\d+) failed/.exec(summary)?.[1] ?? 0);
+}
+
+function controlRun(args: readonly string[]): Promise<Output> {
+  return controls.getOrInsertComputed(args.join(" "), () => runNode(args, ROOT));
 }
 
 function kindFor({ seeds, edits }: Mutant): string[] {
