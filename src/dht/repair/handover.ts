@@ -177,9 +177,8 @@ export class Handover {
    * `view` must be the one in which the peers were asked. In a later one, the cluster may have shrunk to this node.
    */
   private async isDeletedElsewhere(replica: Replica, view: ClusterView, signal: AbortSignal): Promise<boolean> {
-    const knowsDeletions = (node: ViewNode) => node.shortage !== "metadata";
     if (replica.holders.some(knowsDeletions)) return false;
-    const neededCount = view.nodes.length > 2 ? WITNESS_COUNT : 1;
+    const neededCount = neededWitnessCount(view);
     const witnesses = replica.lacking.filter(knowsDeletions).slice(0, neededCount);
     if (witnesses.length < neededCount) return false;
     for (const node of witnesses) if ((await this.offer(replica, node, signal)) !== "deleted") return false;
@@ -204,6 +203,19 @@ export class Handover {
       return "failed";
     }
   }
+}
+
+/** Whether enough nodes run to tell one that can't store metadata which of its replicas are deleted. */
+export function hasWitnesses(view: ClusterView): boolean {
+  return view.nodes.filter((node) => node.live && knowsDeletions(node)).length >= neededWitnessCount(view);
+}
+
+function neededWitnessCount(view: ClusterView): number {
+  return view.nodes.length > 2 ? WITNESS_COUNT : 1;
+}
+
+function knowsDeletions(node: ViewNode): boolean {
+  return node.shortage !== "metadata";
 }
 
 function hasRoom(node: ViewNode): boolean {

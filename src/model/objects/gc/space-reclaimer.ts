@@ -1,7 +1,8 @@
 import { untilAny } from "../../../core/async/deadlines.ts";
 import { messageOf } from "../../../core/errors.ts";
 import { MIB } from "../../../core/limits.ts";
-import { roomFor } from "../../../core/space-policy.ts";
+import { reserveFor, roomFor } from "../../../core/space-policy.ts";
+import { hasWitnesses } from "../../../dht/repair/handover.ts";
 import type { WriteState } from "../../../dht/replica/write-state.ts";
 import type { Uses } from "../services.ts";
 import type { History } from "../versions/history.ts";
@@ -24,8 +25,11 @@ const PAUSE_MS = 1_000;
 /** A node that has no room for metadata gets this time to make some by itself. */
 export const PEER_PATIENCE_MS = 60_000;
 
-/** Such a node must search all its replicas for the removed ones, so more history goes only after this time. */
+/** History is removed for a full peer at most this often, because that peer must then search all its replicas. */
 export const FOR_PEER_EVERY_MS = 3_600_000;
+
+/** A full peer needs only enough room to catch up. It then removes more history itself. */
+const FOR_PEER_MAX_BYTES = 1_024 * MIB;
 
 export interface SpaceReclaimerOptions extends Uses<"metastore" | "buckets" | "view" | "clock" | "log"> {
   readonly collector: Pick<GarbageCollector, "removeEarly" | "removeLeftovers" | "isFirst">;
@@ -45,8 +49,9 @@ export class SpaceReclaimer {
   private compactionDueMs = Number.NEGATIVE_INFINITY;
   private leftoversDueMs = Number.NEGATIVE_INFINITY;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
-  /** Set while a peer has no room for metadata. */
-  private forPeerDueMs: number | undefined;
+  /** Set while a peer has no room for metadata, and would profit from a removal. */
+  private peerWaitsSinceMs: number | undefined;
+  private forPeerDueMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: SpaceReclaimerOptions) {
     this.options = options;
@@ -71,22 +76,25 @@ export class SpaceReclaimer {
    *
    * That peer can't do it. It stores no more changes, so it misses deletions, and would not know of a backup that needs
    * the history. But it does drop the replicas that the others have collected (`dht/repair/handover.ts`). One node of
-   * the cluster removes as much as CASK_KEEP_FREE, which is less than the peer would if it could.
+   * the cluster does this, by its own CASK_HISTORY_GIVES_WAY.
    */
   makeRoomForPeer(): void {
-    const { view, writes, collector, historyGivesWay, clock } = this.options;
-    const { nodes, self } = view();
-    const peer = nodes.find(({ uuid, live, shortage }) => uuid !== self && live && shortage === "metadata");
+    const { writes, collector, historyGivesWay, clock } = this.options;
+    const view = this.options.view();
+    const peer = view.nodes.find(({ uuid, live, shortage }) => uuid !== view.self && live && shortage === "metadata");
     const { volume } = writes;
-    if (!peer || !volume || !historyGivesWay) {
-      this.forPeerDueMs = undefined;
+    if (!peer || !hasWitnesses(view) || !volume || !historyGivesWay) {
+      this.peerWaitsSinceMs = undefined;
       return;
     }
-    this.forPeerDueMs ??= clock.nowMs() + PEER_PATIENCE_MS;
-    if (clock.nowMs() < this.forPeerDueMs || !collector.isFirst()) return;
+    this.peerWaitsSinceMs ??= clock.nowMs();
+    const dueMs = Math.max(this.peerWaitsSinceMs + PEER_PATIENCE_MS, this.forPeerDueMs);
+    if (clock.nowMs() < dueMs || !collector.isFirst()) return;
+    const sizeBytes = Math.min(reserveFor("history", volume), FOR_PEER_MAX_BYTES);
     void this.joinRound(async () => {
-      const hasRemoved = await this.removeOldest(volume.keepFreeBytes, `the disk of ${peer.baseUrl}`);
-      this.forPeerDueMs = clock.nowMs() + (hasRemoved ? FOR_PEER_EVERY_MS : PEER_PATIENCE_MS);
+      this.forPeerDueMs = clock.nowMs() + PEER_PATIENCE_MS;
+      const hasRemoved = await this.removeOldest(sizeBytes, `the disk of ${peer.baseUrl}`);
+      if (hasRemoved) this.forPeerDueMs = clock.nowMs() + FOR_PEER_EVERY_MS;
     });
   }
 

@@ -51,9 +51,15 @@ test.each([
 );
 
 describe("a node with room, beside a peer that has none for metadata,", () => {
-  const KEEP_FREE_BYTES = 10 * MIB;
+  const GIB = 1_024 * MIB;
 
-  function setUp({ shortage = "metadata", live = true, isFirst = true, historyGivesWay = true } = {}) {
+  function setUp({
+    shortage = "metadata",
+    live = true,
+    isThirdLive = true,
+    isFirst = true,
+    historyGivesWay = true,
+  } = {}) {
     const clock = new ManualClock();
     const peer = { uuid: "full", baseUrl: "http://full", live, shortage };
     const endOfOldest = jest.fn(() => 1);
@@ -63,10 +69,10 @@ describe("a node with room, beside a peer that has none for metadata,", () => {
       stub({
         metastore: { clock: { certainMs: () => 0 }, table: { endOfOldest } },
         buckets: { ownKeepMs: () => new Map([["archive", 1]]) },
-        view: () => ({ self: "own", nodes: [{ uuid: "own", live: true }, peer] }),
+        view: () => ({ self: "own", nodes: [{ uuid: "own", live: true }, peer, { uuid: "third", live: isThirdLive }] }),
         collector: { removeEarly, isFirst: () => isFirst },
         history: { reclaimedUntilMs: 0 },
-        writes: { volume: { keepFreeBytes: KEEP_FREE_BYTES }, look: async () => undefined },
+        writes: { volume: { totalBytes: 1_000 * GIB, keepFreeBytes: 20 * GIB }, look: async () => undefined },
         historyGivesWay,
         clock,
         log,
@@ -88,12 +94,22 @@ describe("a node with room, beside a peer that has none for metadata,", () => {
 
     await checkAfter(1);
     await checkAfter(FOR_PEER_EVERY_MS - 1);
-    expect(endOfOldest.mock.calls).toEqual([[KEEP_FREE_BYTES, -KEPT_MIN_MS, ["archive"]]]);
+    expect(endOfOldest.mock.calls).toEqual([[GIB, -KEPT_MIN_MS, ["archive"]]]);
     expect(removeEarly).toHaveBeenCalledTimes(1);
     expect(log.warn).toHaveBeenCalledWith({}, expect.stringContaining("the disk of http://full is nearly full"));
 
     await checkAfter(1);
     expect(removeEarly).toHaveBeenCalledTimes(2);
+  });
+
+  test("removes no more history because the peer restarts", async () => {
+    const { peer, removeEarly, checkAfter } = setUp();
+    for (const live of [true, false, true, false, true]) {
+      peer.live = live;
+      await checkAfter(0);
+      await checkAfter(PEER_PATIENCE_MS);
+    }
+    expect(removeEarly).toHaveBeenCalledTimes(1);
   });
 
   test("waits anew if the peer has had room in between", async () => {
@@ -106,13 +122,16 @@ describe("a node with room, beside a peer that has none for metadata,", () => {
     expect(removeEarly).not.toHaveBeenCalled();
   });
 
-  test.each([{ historyGivesWay: false }, { shortage: "rescue" }, { live: false }, { isFirst: false }])(
-    "keeps the history with %j",
-    async (situation) => {
-      const { removeEarly, checkAfter } = setUp(situation);
-      await checkAfter(0);
-      await checkAfter(FOR_PEER_EVERY_MS);
-      expect(removeEarly).not.toHaveBeenCalled();
-    },
-  );
+  test.each([
+    { historyGivesWay: false },
+    { shortage: "rescue" },
+    { live: false },
+    { isThirdLive: false },
+    { isFirst: false },
+  ])("keeps the history with %j", async (situation) => {
+    const { removeEarly, checkAfter } = setUp(situation);
+    await checkAfter(0);
+    await checkAfter(FOR_PEER_EVERY_MS);
+    expect(removeEarly).not.toHaveBeenCalled();
+  });
 });

@@ -44,35 +44,39 @@ test.each<[string, ReplicaStatus[], boolean]>([
 describe("an old copy of a disk, in a cluster whose uploads have two replicas,", () => {
   type Other = ReplicaStatus | "restarting" | "long gone";
 
-  test.each<[RepairPermit, string, Other[]]>([
+  test.each<[RepairPermit, string, Other[], number?]>([
     ["deleted", "both others have their tombstones", [COLLECTED, COLLECTED]],
     ["now", "another member has the blob again", [COLLECTED, PRESENT]],
     ["now", "a member that may have had it again was removed", [COLLECTED]],
     ["now", "a member that may have had it again has a new disk", [COLLECTED, ABSENT]],
+    ["now", "a member has come and gone since, which has lowered leastReplicas", [COLLECTED, COLLECTED], 1],
     ["now", "a member has lost it", [COLLECTED, QUARANTINED]],
     ["later", "a member may soon answer", [COLLECTED, "restarting"]],
     ["now", "a member has been down for longer than repair waits", [COLLECTED, "long gone"]],
-  ])('gets the permit "%s" for its replica of a collected blob if %s', async (expected, _name, others) => {
-    const nodes = [PRESENT, ...others].map((status, i) => ({
-      uuid: `node${i}`,
-      live: typeof status !== "string",
-      awaited: status === "restarting",
-      peer: { has: async () => [status] },
-    }));
-    const deleteUnused = jest.fn(async () => new Set([KEY]));
-    const blobs = new CollectedBlobs(
-      stub({
-        view: () => ({ self: "node0", nodes, leastReplicas: 2, writeQuorum: 2 }),
-        localPeer: { uses: new RecentUses(new ManualClock(), 256), knownTombstone: () => null },
-        participant: { deleteUnused },
-        runNumbers: { atStart: 0 },
-        log: silentLogger(),
-      }),
-    );
-    const statuses = new Map(Object.entries({ node0: PRESENT, node1: COLLECTED }));
-    expect(await blobs.permitRepair(KEY, statuses, new AbortController().signal)).toBe(expected);
-    expect(deleteUnused).toHaveBeenCalledTimes(expected === "deleted" ? 1 : 0);
-  });
+  ])(
+    'gets the permit "%s" for its replica of a collected blob if %s',
+    async (expected, _name, others, leastReplicas = 2) => {
+      const nodes = [PRESENT, ...others].map((status, i) => ({
+        uuid: `node${i}`,
+        live: typeof status !== "string",
+        awaited: status === "restarting",
+        peer: { has: async () => [status] },
+      }));
+      const deleteUnused = jest.fn(async () => new Set([KEY]));
+      const blobs = new CollectedBlobs(
+        stub({
+          view: () => ({ self: "node0", nodes, leastReplicas, writeQuorum: 2 }),
+          localPeer: { uses: new RecentUses(new ManualClock(), 256), knownTombstone: () => null },
+          participant: { deleteUnused },
+          runNumbers: { atStart: 0 },
+          log: silentLogger(),
+        }),
+      );
+      const statuses = new Map(Object.entries({ node0: PRESENT, node1: COLLECTED }));
+      expect(await blobs.permitRepair(KEY, statuses, new AbortController().signal)).toBe(expected);
+      expect(deleteUnused).toHaveBeenCalledTimes(expected === "deleted" ? 1 : 0);
+    },
+  );
 });
 
 describe("a repair that meets a clean-up", () => {

@@ -43,6 +43,9 @@ export class CollectedBlobs {
    * That a member lacks the blob proves nothing, because it may have lost it. But a node drops its tombstone when it
    * stores the blob. So each member without one counts, whether it is silent, removed, new, or has a new disk. Returns
    * Infinity if one of them knows that it has lost a replica.
+   *
+   * A member that has joined after the clean-up and was removed again leaves no trace here. But each removal lowers
+   * `leastReplicas`, with which callers compare the count, until all blobs of this node are fully replicated again.
    */
   private doubtfulCount({ run, memberCount }: Tombstone, statuses: ReplicaStatuses): number {
     const all = [...statuses.values()];
