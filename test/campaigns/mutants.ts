@@ -54,18 +54,24 @@ function mutantsNamed(wanted: string): Mutant[] {
 }
 
 /** Returns a line that says what has found the defect. Rejects if nothing has. */
-async function hunt(mutant: Mutant): Promise<string> {
+function hunt(mutant: Mutant): Promise<string> {
+  return inCopy(mutant.edits, (folder) =>
+    mutant.test ? failureOf(mutant.test, folder) : violationOf(simulatorFor(mutant), folder),
+  );
+}
+
+async function inCopy<T>(edits: Mutant["edits"], work: (folder: string) => Promise<T>): Promise<T> {
   const folder = mkdtempSync(path.join(tmpdir(), "cask-mutant-"));
   try {
     for (const name of ["src", "test", "package.json", "jest.config.js", "tsconfig.json"]) {
       cpSync(path.join(ROOT, name), path.join(folder, name), { recursive: true });
     }
     symlinkSync(path.join(ROOT, "node_modules"), path.join(folder, "node_modules"));
-    for (const edit of mutant.edits) {
+    for (const edit of edits) {
       const file = path.join(folder, edit.file);
       writeFileSync(file, mutated(readFileSync(file, "utf8"), edit));
     }
-    return await (mutant.test ? failureOf(mutant.test, folder) : violationOf(simulatorFor(mutant), folder));
+    return await work(folder);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -116,7 +122,7 @@ function failedCountIn({ stderr }: Output): number {
 }
 
 function controlRun(args: readonly string[]): Promise<Output> {
-  return controls.getOrInsertComputed(args.join(" "), () => runNode(args, ROOT));
+  return controls.getOrInsertComputed(args.join(" "), () => inCopy([], (folder) => runNode(args, folder)));
 }
 
 function kindFor({ seeds, edits }: Mutant): string[] {

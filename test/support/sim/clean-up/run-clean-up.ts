@@ -26,17 +26,17 @@ export const EVENTS = [
 
 const ROUNDS_COUNT = 3;
 const STORM_MS = 90_000;
-const FAULT_MAX_MS = 12_000;
 
-/** An upload may be acknowledged this long after a node has stored its replica. */
-const LATE_ANSWER_MS = 1_000;
+/** A node that has just started counts a peer's absence from its own start, which may be this much earlier. */
+const START_MAX_MS = 1_000;
 
 /**
  * Clean-ups beside uploads of the same contents, with crashes, partitions and returning disks. The judge requires:
  *
  * - A protected blob has an intact replica at all times, and never gets 404.
  * - As long as no disk is lost, an upload keeps a write quorum of replicas, although a clean-up meets it.
- * - Once the cluster has come to rest, no disk has a collected blob, and no node serves it.
+ * - Once the cluster has come to rest, no disk has a collected blob, and no node serves it. `returnDisk` has two
+ *   exceptions.
  * - Without faults, a clean-up finishes, and deletes the blobs that are old enough.
  */
 export async function runCleanUp(seed: number): Promise<Outcome> {
@@ -55,7 +55,7 @@ export async function runCleanUp(seed: number): Promise<Outcome> {
 class Run {
   readonly site: Site;
   private readonly clients: Clients;
-  /** No disk has been taken away or put back since this time. */
+  /** No node has been removed, and no disk replaced by an old copy, since this time. */
   private disksKeptSinceMs = 0;
 
   constructor(seed: number) {
@@ -116,10 +116,11 @@ class Run {
     for (const host of members) cluster.powerCut(host, "of all machines", 500);
   }
 
-  private fault(host = this.site.pick(this.site.members)): void {
+  /** Returns how long the fault lasts. */
+  private fault(host = this.site.pick(this.site.members)): number {
     const { site } = this;
     const { cluster } = site;
-    const lastsMs = site.between(300, FAULT_MAX_MS);
+    const lastsMs = site.between(300, 12_000);
     const kind = site.pick(["crash", "crash", "partition", "partition", "freeze"] as const);
     cluster.count(`fault: ${kind}`);
     cluster.say(`${kind} of ${host.uuid} for ${lastsMs} ms`);
@@ -132,6 +133,7 @@ class Run {
       }
       void site.sleep(lastsMs).then(() => cluster.network.healLinks());
     }
+    return lastsMs;
   }
 
   private async calmCleanUp(): Promise<void> {
@@ -158,7 +160,7 @@ class Run {
     return () => {
       site.cluster.kill(host, "an old copy of its disk is put back", 500);
       host.disk = copy.crash(site.random);
-      this.disksKeptSinceMs = site.cluster.time.nowMs + LATE_ANSWER_MS;
+      this.disksKeptSinceMs = site.cluster.time.nowMs;
       this.countReturn("old copy", copy);
       return host;
     };
@@ -170,7 +172,7 @@ class Run {
     const { cluster } = site;
     const host = site.pick(site.members);
     host.retired = true;
-    this.disksKeptSinceMs = cluster.time.nowMs + LATE_ANSWER_MS;
+    this.disksKeptSinceMs = cluster.time.nowMs;
     cluster.kill(host, "it is removed", Number.POSITIVE_INFINITY);
     await this.during(site.sleep(30_000));
     await this.during(Promise.all(cluster.running().map((run) => run.cluster.forget(host.uuid))));
@@ -202,23 +204,14 @@ class Run {
       site.cluster.count("fault during a return");
       const faulty = site.chance(0.6) ? host : site.pick(site.members);
       const runBefore = host.run;
-      this.fault(faulty);
+      const lastsMs = this.fault(faulty);
       // After a second start, the node can't tell its old replicas from uploads, and must keep them.
-      if (host.run !== runBefore) this.excuseReplicasOn(host.disk);
-      else requests.push(this.excuseIfPeerStaysAway(host));
+      const hasRestarted = host.run !== runBefore;
+      // Nor can it if repair stops waiting for a peer, which may have held a new upload.
+      const outlastsGrace = lastsMs + START_MAX_MS > site.cluster.settings.repairGraceMs;
+      if (hasRestarted || outlastsGrace) this.excuseReplicasOn(host.disk);
     }
     await this.during(Promise.all(requests));
-  }
-
-  /** A peer that is down for longer than CASK_REPAIR_GRACE may have held a new upload, which must then be repaired. */
-  private async excuseIfPeerStaysAway(host: Host): Promise<void> {
-    const { site } = this;
-    const endMs = site.cluster.time.nowMs + FAULT_MAX_MS + 1_000;
-    while (site.cluster.time.nowMs < endMs) {
-      await site.sleep(100);
-      const nodes = host.run?.ready ? host.run.cluster.view().nodes : [];
-      if (nodes.some(({ live, awaited }) => !live && !awaited)) this.excuseReplicasOn(host.disk);
-    }
   }
 
   private excuseReplicasOn(disk: SimDisk): void {
