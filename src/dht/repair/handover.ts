@@ -207,11 +207,16 @@ export class Handover {
 
 /** Whether enough nodes run to tell one that can't store metadata which of its replicas are deleted. */
 export function hasWitnesses(view: ClusterView): boolean {
-  return view.nodes.filter((node) => node.live && knowsDeletions(node)).length >= neededWitnessCount(view);
+  const witnesses = view.nodes.filter((node) => node.live && mayReceive(node) && knowsDeletions(node));
+  return witnesses.length >= neededWitnessCount(view);
 }
 
 function neededWitnessCount(view: ClusterView): number {
   return view.nodes.length > 2 ? WITNESS_COUNT : 1;
+}
+
+function mayReceive(node: ViewNode): boolean {
+  return !node.draining && !node.peer.isGo;
 }
 
 function knowsDeletions(node: ViewNode): boolean {
@@ -224,7 +229,7 @@ function hasRoom(node: ViewNode): boolean {
 
 /** The nodes that would hold a blob without this one, and the full ones before them. */
 function candidatesFor(key: Key, view: ClusterView): ViewNode[] {
-  const others = view.order(key).filter((node) => node !== view.ownNode && !node.draining && !node.peer.isGo);
+  const others = view.order(key).filter((node) => node !== view.ownNode && mayReceive(node));
   return spreadReplicas(others, (node) => accepts(node, "rebalance"), Math.max(view.keptReplicas, WITNESS_COUNT))
     .considered;
 }

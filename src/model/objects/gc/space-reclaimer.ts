@@ -25,7 +25,7 @@ const PAUSE_MS = 1_000;
 /** A node that has no room for metadata gets this time to make some by itself. */
 export const PEER_PATIENCE_MS = 60_000;
 
-/** History is removed for a full peer at most this often, because that peer must then search all its replicas. */
+/** A process removes history for a full peer at most this often, because the peer must search all its replicas. */
 export const FOR_PEER_EVERY_MS = 3_600_000;
 
 /** A full peer needs only enough room to catch up. It then removes more history itself. */

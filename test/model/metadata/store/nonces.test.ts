@@ -1,5 +1,6 @@
 import { DAY_MS } from "../../../../src/core/limits.ts";
 import { markerOf } from "../../../../src/model/metadata/store/format/codec.ts";
+import { idAt } from "../../../../src/model/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";
 import { storeAsBacklog } from "../../../support/metadata/answers.ts";
 import { WrittenTable } from "../../../support/metadata/written-table.ts";
@@ -90,4 +91,20 @@ test("a late expiry does not bring back a delete marker that a user has deleted,
   copy(late, other);
   copy(other, late);
   expect([late, other].map((table) => table.version(markerId)?.state)).toEqual(["gone", "gone"]);
+});
+
+test.each([
+  ["a digit that lies far ahead", '"nonce":"8'],
+  ["no digit", '"nonce":"x'],
+  ["no JSON", '"nonce":0'],
+])("a purged row whose damaged nonce begins with %s does not change later nonces", (_name, damaged) => {
+  const { table, ...ids } = withVersion();
+  restore(table, ids);
+  table.end(ids.markerId, "destroyed");
+  table.endRemoval([ids.markerId]);
+  const damage = table["db"].prepare("UPDATE versions SET details = replace(details, ?, ?) WHERE id = ?");
+  damage.run('"nonce":"0', damaged, ids.markerId);
+
+  expect(table.purge(table.nowMs + DAY_MS, table.versionVector(), 9)).toBe(1);
+  expect(table.newNonce(ids.markerId, idAt(NOW_MS))).toBe(idAt(NOW_MS));
 });

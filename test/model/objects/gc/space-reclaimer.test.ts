@@ -52,16 +52,11 @@ test.each([
 
 describe("a node with room, beside a peer that has none for metadata,", () => {
   const GIB = 1_024 * MIB;
+  const HEALTHY = { live: true, peer: { isGo: false } };
 
-  function setUp({
-    shortage = "metadata",
-    live = true,
-    isThirdLive = true,
-    isFirst = true,
-    historyGivesWay = true,
-  } = {}) {
+  function setUp({ shortage = "metadata", live = true, third = {}, isFirst = true, historyGivesWay = true } = {}) {
     const clock = new ManualClock();
-    const peer = { uuid: "full", baseUrl: "http://full", live, shortage };
+    const peer = { ...HEALTHY, uuid: "full", baseUrl: "http://full", live, shortage };
     const endOfOldest = jest.fn(() => 1);
     const removeEarly = jest.fn(async () => 1);
     const log = spyLog();
@@ -69,7 +64,10 @@ describe("a node with room, beside a peer that has none for metadata,", () => {
       stub({
         metastore: { clock: { certainMs: () => 0 }, table: { endOfOldest } },
         buckets: { ownKeepMs: () => new Map([["archive", 1]]) },
-        view: () => ({ self: "own", nodes: [{ uuid: "own", live: true }, peer, { uuid: "third", live: isThirdLive }] }),
+        view: () => ({
+          self: "own",
+          nodes: [{ ...HEALTHY, uuid: "own" }, peer, { ...HEALTHY, uuid: "third", ...third }],
+        }),
         collector: { removeEarly, isFirst: () => isFirst },
         history: { reclaimedUntilMs: 0 },
         writes: { volume: { totalBytes: 1_000 * GIB, keepFreeBytes: 20 * GIB }, look: async () => undefined },
@@ -126,7 +124,8 @@ describe("a node with room, beside a peer that has none for metadata,", () => {
     { historyGivesWay: false },
     { shortage: "rescue" },
     { live: false },
-    { isThirdLive: false },
+    { third: { live: false } },
+    { third: { draining: true } },
     { isFirst: false },
   ])("keeps the history with %j", async (situation) => {
     const { removeEarly, checkAfter } = setUp(situation);

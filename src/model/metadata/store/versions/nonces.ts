@@ -4,11 +4,11 @@
  * one clock that was ahead pushes all later ids there.
  *
  * The delete marker of an expiry gets no nonce. Two nodes may write it independently, and the older marker could then
- * have the greater nonce, and undo a user's deletion of the newer one.
+ * have the greater nonce, and undo a user's deletion of the newer one. The price is a rare case: if a peer still has
+ * the ended row of a restored marker with that id, it lacks the new marker until anti-entropy repairs that.
  */
 
 import { isIntact } from "../format/checksum.ts";
-import { detailsOf } from "../format/codec.ts";
 import { ID_TIME_CHARS, idAt, timeOfId } from "../order.ts";
 import { raise, valueIn } from "../registers.ts";
 import { rowOf } from "../rows.ts";
@@ -28,9 +28,11 @@ export function newNonce(db: SqliteFile, id: string, proposed: string): string {
   return timeOfId(proposed) > formerMs ? proposed : idAt(formerMs + 1) + proposed.slice(ID_TIME_CHARS);
 }
 
-/** Returns 0 without a nonce. A damaged row counts as none, because nothing could lower the register again. */
+/** Returns 0 without a nonce. So it does for a row that is noticeably damaged, because nothing lowers the register. */
 function nonceTimeOf(db: SqliteFile, id: string): number {
+  const select = "SELECT details ->> '$.nonce' FROM versions WHERE id = ? AND json_valid(details)";
+  const [nonce] = db.getColumns<[nonce: unknown]>(select, id) ?? [];
+  if (typeof nonce !== "string") return 0;
   const row = rowOf(db, id);
-  const nonce = row && isIntact(row) ? detailsOf(row.details).nonce : undefined;
-  return nonce === undefined ? 0 : timeOfId(nonce);
+  return row && isIntact(row) ? timeOfId(nonce) || 0 : 0;
 }
