@@ -87,8 +87,9 @@ async function compareWithPlaintext(what: string, source: Node, folder: string):
   const target = join(folder, "cask");
   // Whichever came first would otherwise pay for a cold node and cold caches.
   await cask(source, "backup", target);
-  for (const password of ["a password", ""]) {
-    commandVariables["CASK_BACKUP_PASSWORD"] = password;
+  for (const isEncrypted of [true, false]) {
+    if (isEncrypted) commandVariables["CASK_BACKUP_PASSWORD"] = "a password";
+    else delete commandVariables["CASK_BACKUP_PASSWORD"];
     await rm(target, { recursive: true });
     backups.push(await cask(source, "backup", target));
     restores.push(await withNode((node) => cask(node, "restore", target)));
