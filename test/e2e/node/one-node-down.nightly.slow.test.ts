@@ -8,7 +8,7 @@ afterEach(() => cluster.stop());
 const post = (text: string) => fetch(cluster.node(0).url, { method: "POST", body: Buffer.from(text) });
 
 test("the last node alive stays ready for blob downloads, but not for S3", async () => {
-  cluster = await ProcessCluster.prepare(3, { CASK_REPLICATION: "3", CASK_NAMES_QUORUM: "majority" });
+  cluster = await ProcessCluster.prepare(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" });
   const [s3Port] = await freePorts(1);
   const last = cluster.node(0);
   for (const node of cluster.nodes) node.start(node === last ? { CASK_S3_API_PORT: String(s3Port) } : {});
@@ -23,6 +23,20 @@ test("the last node alive stays ready for blob downloads, but not for S3", async
   expect((await fetch(`${last.url}/readyz`)).status).toBe(200);
   expect((await fetch(`http://127.0.0.1:${s3Port}/minio/health/ready?port=main`)).status).toBe(200);
   expect(await (await fetch(`${last.url}/file/${key}/`)).text()).toBe("a blob");
+}, 120_000);
+
+test("the last node alive stays ready for S3 if every write had to reach it", async () => {
+  cluster = await ProcessCluster.prepare(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "3" });
+  const [s3Port] = await freePorts(1);
+  const last = cluster.node(0);
+  for (const node of cluster.nodes) node.start(node === last ? { CASK_S3_API_PORT: String(s3Port) } : {});
+  await cluster.untilComplete();
+  expect((await fetch(`${last.url}/files/docs/a`, { method: "PUT", body: "an object" })).ok).toBe(true);
+
+  await Promise.all([cluster.node(1).kill(), cluster.node(2).kill()]);
+  await until("both count as dead", async () => (await last.status()).members.every(({ state }) => state === "dead"));
+  expect((await fetch(`http://127.0.0.1:${s3Port}/readyz`)).status).toBe(200);
+  expect(await (await fetch(`http://127.0.0.1:${s3Port}/docs/a`)).text()).toBe("an object");
 }, 120_000);
 
 test("cask wait ends only when a node that was down has its replicas", async () => {
