@@ -169,6 +169,6 @@ test("npm ci installs no Node.js on Alpine, where it could not run", async () =>
 test.each(["dist/main.js", "dist/cli/cask.js"])("%s explains that Node.js is too old", async (file) => {
   const pretend = `data:text/javascript,Object.defineProperty(process, "versions", { value: { node: "20.20.0" } })`;
   const started = run(process.execPath, ["--import", pretend, file], { cwd: PROJECT_ROOT });
-  const stderr = expect.stringMatching(/^cask needs Node\.js 22\.16 or newer, this is 20\.20\.0.*\n$/);
+  const stderr = expect.stringMatching(/^cask needs Node\.js 26\.10 or newer, this is 20\.20\.0.*\n$/);
   await expect(started).rejects.toMatchObject({ code: 1, stderr });
 });

@@ -4,7 +4,7 @@ import { withUrls } from "../../support/machines/commands.ts";
 import { Fleet } from "../../support/machines/fleet.ts";
 import { PORTS } from "../../support/machines/machine.ts";
 import { until } from "../../support/processes/processes.ts";
-import { record } from "../../support/takeover/sample.ts";
+import { allEncrypted, record } from "../../support/takeover/sample.ts";
 import { ROOT, Server, VARIABLES } from "../../support/takeover/server.ts";
 
 jest.setTimeout(600_000);
@@ -39,7 +39,7 @@ check("an import into three machines shows the same through each of them", async
         return machines[runCount++ % machines.length]?.url() ?? "";
       },
     };
-    const seen = await record(await move(100, inTurn, ROUNDS_COUNT - 1));
+    const seen = allEncrypted(await record(await move(100, inTurn, ROUNDS_COUNT - 1)));
     for (const client of clients) {
       expect(await record(client)).toEqual(seen);
       client.s3.destroy();

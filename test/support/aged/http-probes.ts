@@ -68,7 +68,10 @@ const BLOB_PROBES = [
   http(`GET /share/${BLOB_HASH}/`),
   http("POST /blobs/missing/", { body: { keys: [BLOB_HASH] } }),
   http("POST /blobs/clean-up/", { body: { older_than_ms: 0 }, captures: /"run":"(?<run>[\w-]+)/ }),
-  http("POST /blobs/clean-up/delete/", { body: { run: "{run}", keys: [BLOB_HASH], dry_run: true } }),
+  http("POST /blobs/clean-up/delete/", {
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ run: "{run}", keys: [BLOB_HASH], dry_run: true }),
+  }),
   http("PUT /cache/entry", { body: "artifact" }),
   http("GET /cache/entry"),
   http("PROPFIND /cache/entry", { headers: { depth: "0" } }),
