@@ -49,7 +49,7 @@ export class SpaceReclaimer {
   private compactionDueMs = Number.NEGATIVE_INFINITY;
   private leftoversDueMs = Number.NEGATIVE_INFINITY;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
-  /** Set while a peer has no room for metadata, and would profit from a removal. */
+  /** Set while a peer has no room for metadata, and enough nodes run to tell it of a removal. */
   private peerWaitsSinceMs: number | undefined;
   private forPeerDueMs = Number.NEGATIVE_INFINITY;
 

@@ -110,7 +110,7 @@ describe("a node with room, beside a peer that has none for metadata,", () => {
     expect(removeEarly).toHaveBeenCalledTimes(1);
   });
 
-  test("waits anew if the peer has had room in between", async () => {
+  test("restarts its wait if the peer has had room in between", async () => {
     const { peer, removeEarly, checkAfter } = setUp();
     await checkAfter(0);
     peer.shortage = "rescue";

@@ -28,7 +28,7 @@ export function newNonce(db: SqliteFile, id: string, proposed: string): string {
   return timeOfId(proposed) > formerMs ? proposed : idAt(formerMs + 1) + proposed.slice(ID_TIME_CHARS);
 }
 
-/** Returns 0 without a nonce. So it does for a row that is noticeably damaged, because nothing lowers the register. */
+/** Returns 0 if the row has no nonce or is found damaged. A wrong time would stay in the register for ever. */
 function nonceTimeOf(db: SqliteFile, id: string): number {
   const select = "SELECT details ->> '$.nonce' FROM versions WHERE id = ? AND json_valid(details)";
   const [nonce] = db.getColumns<[nonce: unknown]>(select, id) ?? [];
