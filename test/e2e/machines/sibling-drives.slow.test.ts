@@ -1,12 +1,13 @@
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { S3 } from "@aws-sdk/client-s3";
 import { MIB } from "../../../src/core/limits.ts";
 import { alone } from "../../support/machines/commands.ts";
 import { fleet, reason, recovered, soon, upload, useFleet } from "../../support/machines/drive-site.ts";
 import { type Machine, PORTS, ROOT } from "../../support/machines/machine.ts";
+import { withoutStall } from "../../support/processes/stalls.ts";
 import { makeImage, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
 
 const whyNoMounts = reason ?? whyNoLoopDisk();
@@ -32,50 +33,63 @@ async function start(machine: Machine): Promise<S3> {
   });
 }
 
-const replicasOn = (machine: Machine, drive: number) =>
-  globSync("??/*", { cwd: join(machine.mountPoint(drive), "data/.cask/sha1") });
+const dataFolder = (machine: Machine, drive: number) => join(machine.mountPoint(drive), "data/.cask");
+
+const replicasOn = (machine: Machine, drive: number) => globSync("sha1/??/*", { cwd: dataFolder(machine, drive) });
 
 /** What a process has written to files and sockets. */
 function writtenBytes(pid: string): number {
   return Number(/^wchar: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))?.[1]);
 }
 
+/** Leaves out the ballast, which grows by some MiB at a time while a node is young. */
 function writtenByNodes(machine: Machine): number {
   const pids = String(execFileSync("pgrep", ["-P", String(machine.pid)])).match(/\d+/g) ?? [];
-  return pids.reduce((sum, pid) => sum + writtenBytes(pid), 0);
+  const allBytes = pids.reduce((sum, pid) => sum + writtenBytes(pid), 0);
+  const ballastOn = (drive: number) =>
+    statSync(join(dataFolder(machine, drive), "ballast"), { throwIfNoEntry: false })?.size ?? 0;
+  return machine.drives.reduce((rest, drive) => rest - ballastOn(drive), allBytes);
+}
+
+/** Replaces the object "large" with random bytes, and waits for its replicas. */
+async function uploadLarge(machine: Machine, s3: S3) {
+  const allReplicas = () => machine.drives.flatMap((drive) => replicasOn(machine, drive));
+  const earlier = new Set(allReplicas());
+  const newReplicas = () => allReplicas().filter((replica) => !earlier.has(replica));
+  const Body = randomBytes(32 * MIB + 1);
+  const beforeBytes = writtenByNodes(machine);
+  await s3.putObject({ Bucket, Key: "large", Body });
+  await soon("there are three replicas", async () => newReplicas().length >= 3);
+  return { Body, replica: newReplicas()[0] as string, costBytes: writtenByNodes(machine) - beforeBytes };
 }
 
 (reason ? test.skip : test)("drives copy and read each other's files, and a holder learns of damage", async () => {
   const machine = fleet.add(4);
   const s3 = await start(machine);
-  const Body = randomBytes(32 * MIB + 1);
-  const beforeBytes = writtenByNodes(machine);
-  await s3.putObject({ Bucket, Key: "large", Body });
-  await soon(
-    "there are three replicas",
-    async () => machine.drives.flatMap((drive) => replicasOn(machine, drive)).length >= 3,
-  );
+  const settle = () => recovered(machine, machine.driveCount);
+  // A drive that stalls is rightly sent the bytes, or a fourth drive gets a replica.
+  const { Body, replica, costBytes } = await withoutStall(settle, () => uploadLarge(machine, s3));
   // Three replicas and perhaps a staged file. Sending them through sockets would add two or three times the size.
-  expect(writtenByNodes(machine) - beforeBytes).toBeLessThan(4.5 * Body.length);
+  expect(costBytes).toBeLessThan(4.5 * Body.length);
 
-  // The drive without a replica reads the files of the others, of which only one is intact.
-  const holders = machine.drives.filter((drive) => replicasOn(machine, drive).length > 0);
+  // The drive without a replica reads the files of the others. Each is damaged in turn, until it is the one that is read.
+  const holders = machine.drives.filter((drive) => replicasOn(machine, drive).includes(replica));
   const reader = machine.drives.find((drive) => !holders.includes(drive));
-  const fileOn = (drive: number) =>
-    join(machine.mountPoint(drive), "data/.cask/sha1", replicasOn(machine, drive)[0] as string);
-  const intact = readFileSync(fileOn(holders[0] as number));
-  const damaged = Buffer.from(intact).fill("x", 5 * MIB, 5 * MIB + 10);
-  const download = async () => {
+  const damaged = (intact: Buffer) => Buffer.from(intact).fill("x", 5 * MIB, 5 * MIB + 10);
+  const checkDownload = async () => {
     const headers = { authorization: `Bearer ${ROOT.secret}` };
-    return Buffer.from(await (await fetch(`${machine.url(reader)}/files/docs/large`, { headers })).arrayBuffer());
+    const response = await fetch(`${machine.url(reader)}/files/docs/large`, { headers });
+    expect(Buffer.from(await response.arrayBuffer()).equals(Body)).toBe(true);
   };
   const quarantined = () => globSync("drive*/data/.cask/quarantine/*", { cwd: machine.folder });
   for (const drive of holders) {
+    const path = join(dataFolder(machine, drive), replica);
+    const intact = readFileSync(path);
+    writeFileSync(path, damaged(intact), { flag: "r+" });
+    // A download waits only a second for the holder to hash its replica.
+    await withoutStall(settle, checkDownload);
     if (quarantined().length > 0) break;
-    const path = fileOn(drive);
-    writeFileSync(path, damaged);
-    expect((await download()).equals(Body)).toBe(true);
-    if (quarantined().length === 0) writeFileSync(path, intact);
+    writeFileSync(path, intact, { flag: "r+" });
   }
   await soon("the damaged replica is in quarantine", async () => quarantined().length === 1);
   s3.destroy();
