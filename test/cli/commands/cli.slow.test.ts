@@ -208,4 +208,4 @@ test("saves all files, verifies the backup, and restores deleted ones", async ()
     error: expect.stringContaining("no snapshots"),
   });
   expect((await cask(["backup", "backups", "--rate", "x"])).error).toContain("expected a number of megabytes");
-}, 30_000);
+});

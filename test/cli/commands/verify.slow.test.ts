@@ -160,7 +160,7 @@ test("objects that only a stopped node has are unknown, not damaged", async () =
   } finally {
     await Promise.all(nodes.map((each) => each.stop()));
   }
-}, 30_000);
+});
 
 test("a bucket that does not exist is an error, not a clean result", async () => {
   await expect(verify(["misspelled"])).rejects.toThrow("there is no bucket misspelled");

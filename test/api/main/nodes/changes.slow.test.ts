@@ -100,4 +100,4 @@ it("stores no names of a member that responds from another cluster", async () =>
   const isStored = await put();
   await Promise.all([first.stop(), second.stop()]);
   expect(isStored).toBe(false);
-}, 30_000);
+});
