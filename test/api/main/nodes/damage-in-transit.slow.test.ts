@@ -16,7 +16,7 @@ const RANGE = `bytes=1000-${2 * MIB - 1}`;
 const IN_RANGE = CONTENT.subarray(1000, 2 * MIB);
 
 /** What the proxy in front of the holder does. `flipAt`: the position that it damages in the next replica. */
-const network = { flipAt: null as number | null, hidesFrames: false };
+const network = { flipAt: null as number | null, keepsFlipping: false, hidesFrames: false };
 
 let proxy: Server;
 let holder: StartedNode;
@@ -30,7 +30,7 @@ async function forward(req: IncomingMessage, res: ServerResponse, port: number |
   const body = await buffer(response);
   if (network.flipAt !== null && body.length > MIB) {
     body[network.flipAt]! ^= 1;
-    network.flipAt = null;
+    if (!network.keepsFlipping) network.flipAt = null;
   }
   res.writeHead(response.statusCode, response.headers).end(body);
 }
@@ -69,6 +69,11 @@ beforeAll(async () => {
   await s3.send(new S3.PutObjectCommand({ Bucket, Key: "source", Body: CONTENT }));
 });
 
+beforeEach(() => {
+  network.keepsFlipping = false;
+  network.hidesFrames = false;
+});
+
 afterAll(async () => {
   s3.destroy();
   await reader.stop();
@@ -83,10 +88,6 @@ async function download(Key: string, Range?: string): Promise<Buffer> {
 }
 
 describe("if a bit flips on the way", () => {
-  beforeEach(() => {
-    network.hidesFrames = false;
-  });
-
   test.each([2, 100, MIB])("at byte %i, a range is still right", async (position) => {
     network.flipAt = position;
     expect((await download("source", RANGE)).equals(IN_RANGE)).toBe(true);
@@ -109,7 +110,6 @@ describe("if a bit flips on the way", () => {
 });
 
 test("a whole download is right although a bit flips in a frame", async () => {
-  network.hidesFrames = false;
   network.flipAt = MIB;
   expect((await download("source")).equals(CONTENT)).toBe(true);
   expect(network.flipAt).toBeNull();
@@ -118,6 +118,7 @@ test("a whole download is right although a bit flips in a frame", async () => {
 test("a whole download without frames does not complete if a bit flips", async () => {
   network.hidesFrames = true;
   network.flipAt = MIB;
+  network.keepsFlipping = true; // the reader asks again if the first answer is late
   await expect(download("source")).rejects.toThrow("aborted");
 });
 
