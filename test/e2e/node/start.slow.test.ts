@@ -8,11 +8,21 @@ import { Cask } from "../../../src/client/cask-on-node.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { folders, start } from "../../support/processes/cask-start.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { until } from "../../support/processes/processes.ts";
+import { type Status, until } from "../../support/processes/processes.ts";
 import { PROJECT_ROOT } from "../../support/rules/source-files.ts";
 
 const run = promisify(execFile);
 afterAll(() => folders.removeAll());
+
+/** `cask start` reports its nodes when they have met. Each counts for a quorum only once its metadata is complete. */
+async function untilComplete(nodes: readonly { url: string }[]): Promise<void> {
+  for (const { url } of nodes) {
+    await until(`the metadata of ${url} is complete`, async () => {
+      const { names } = await new Cask(url).requests.json<Status>("/status/");
+      return names.complete;
+    });
+  }
+}
 
 test("cask start runs a cluster, stores a sample, and ends all nodes on Ctrl-C", async () => {
   const { child, notes, nodes } = await start(["--nodes", "3", "--sample"]);
@@ -38,6 +48,7 @@ test("cask start runs a cluster, stores a sample, and ends all nodes on Ctrl-C",
 
 test("a file is still there after the node that stored it has stopped, with the commands of the README", async () => {
   const { cwd, child, notes, nodes } = await start(["--nodes", "3"]);
+  await untilComplete(nodes);
   const readme = await readFile(`${PROJECT_ROOT}/README.md`, "utf8");
   const [, commands = ""] = /```sh\n(curl [^`]*kill [^`]*)```/.exec(readme) ?? [];
   const here = commands
