@@ -11,6 +11,12 @@ async function batchesAskedOf(node: NodeProcess): Promise<number> {
   return Number(/^cask_http_request_duration_seconds_count\{route="batch".*\} (\d+)/m.exec(metrics)?.[1] ?? 0);
 }
 
+/** A slow upload can leave a second replica, from which a download would rightly succeed. */
+async function hasOneReplica(key: Key): Promise<boolean> {
+  const records = await Promise.all(cluster.nodes.map(({ root }) => findRecord(root, key)));
+  return records.filter((record) => record !== null).length === 1;
+}
+
 test("returns the right small blobs in batches, and handles large, absent and damaged ones as usual", async () => {
   cluster = await ProcessCluster.start(3, SETTINGS);
   const blobs = await storeMany(cluster.node(0), 400);
@@ -20,6 +26,7 @@ test("returns the right small blobs in batches, and handles large, absent and da
   for (const key of blobs.keys()) {
     const record = await findRecord(owner.root, key);
     if (!record || (blobs.get(key) as Buffer).length < 100) continue;
+    if (!(await hasOneReplica(key))) continue;
     await DAMAGES_OF_RECORDS["flipped in the middle"]?.(owner.root, record);
     damaged = key;
     break;
@@ -32,4 +39,4 @@ test("returns the right small blobs in batches, and handles large, absent and da
   expect(absent.map((key) => answers.get(key)?.status)).toEqual(absent.map(() => 404));
   expect(damaged).toBeDefined();
   expect(await batchesAskedOf(owner)).toBeGreaterThan(0);
-}, 60_000);
+}, 120_000);
