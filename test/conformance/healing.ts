@@ -29,17 +29,24 @@ export async function holdersOf({ cluster, copyOf }: HealingCluster, key: Key): 
   return cluster.nodes.filter((_, i) => whole[i]);
 }
 
-/** Stores a blob with exactly three replicas. A slow upload can leave a fourth on a spare node, so its blob is not used. */
+/**
+ * Stores a blob on exactly its three owners. An upload passes over an owner that is suspected. A slow one may be answered
+ * with two replicas, or leave a fourth on a spare node, so its blob is not used.
+ */
 export async function storeRandom(cluster: ProcessCluster, size: number): Promise<Key> {
   const hasSpareNode = cluster.nodes.length > COPIES;
   for (let attempt = 0; attempt < UPLOAD_ATTEMPTS_COUNT; attempt++) {
+    await until("no node is suspected", async () => {
+      const { members } = await cluster.node(0).status();
+      return members.every(({ state }) => state === "alive");
+    });
     const startedMs = performance.now();
     const stored = await post(cluster.node(0), randomBytes(size));
     if (!stored.success) throw new Error(`an upload returned status ${stored.status}: ${stored.error?.message}`);
     const mayBeHedged = hasSpareNode && performance.now() - startedMs >= PUT_HEDGE_MS;
-    if (!mayBeHedged) return stored.key as Key;
+    if (stored.copies === COPIES && !mayBeHedged) return stored.key as Key;
   }
-  throw new Error(`${UPLOAD_ATTEMPTS_COUNT} uploads in a row took more than ${PUT_HEDGE_MS} ms`);
+  throw new Error(`${UPLOAD_ATTEMPTS_COUNT} uploads in a row were slow, or got fewer than ${COPIES} replicas`);
 }
 
 function stepsOn(made: () => HealingCluster) {

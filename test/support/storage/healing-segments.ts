@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { hexOf, type Key } from "../../../src/core/key.ts";
 import { storeRandom } from "../../conformance/healing.ts";
 import { whilePaused } from "../processes/paused-workers.ts";
-import { type NodeProcess, ProcessCluster, until } from "../processes/processes.ts";
+import { eventually, type NodeProcess, ProcessCluster } from "../processes/processes.ts";
 import { bytesOfRecord, DAMAGES_OF_RECORDS, findRecord, type RecordAt } from "./segment-records.ts";
 
 /** A scrub pass and the pause after it are shorter, even on a busy machine. */
@@ -60,9 +60,10 @@ export function testScrubOfRecords(damagedCount: number): void {
           }
         }
       });
-      const areWhole = async () =>
-        (await Promise.all(damaged.map(({ key }) => holders(key)))).every((nodes) => nodes.length === 3);
-      await until("all blobs have three intact replicas again", areWhole, HEAL_MS);
+      await eventually(async () => {
+        const intactCounts = await Promise.all(damaged.map(async ({ key }) => (await holders(key)).length));
+        expect(intactCounts).toEqual(damaged.map(() => 3));
+      }, HEAL_MS);
       for (const { key, nodes } of damaged) for (const node of nodes) expect(await quarantined(node, key)).toBe(true);
     },
     120_000,
