@@ -42,5 +42,7 @@ export async function startServerWith(more: Record<string, string>, program: str
     await stop();
     throw error;
   });
+  // MinIO's first load of users and policies can undo changes made meanwhile. This request waits for it.
+  await sendSigned(url, { method: "GET", path: "/minio/admin/v3/list-users" }, ROOT);
   return { url, stop };
 }
