@@ -1,6 +1,7 @@
-import { createServer, type Server } from "node:http";
+import { createServer, type IncomingMessage, type Server } from "node:http";
 import { duplexPair } from "node:stream";
 import { Dashboard } from "../../../../src/api/console/dashboard/dashboard.ts";
+import { releaseMemory } from "../../../../src/api/http/transfer/request-memory.ts";
 import { createRequestHandler } from "../../../../src/api/main/request-handler.ts";
 import { s3Handler } from "../../../../src/api/s3/handler.ts";
 import { Seals } from "../../../../src/model/iam/seal.ts";
@@ -40,6 +41,19 @@ export class Endpoint {
       s3: createServer(s3Handler(s3Context(parts, base, status))),
       main: createServer(createRequestHandler(mainPortContexts(parts, base, status, new Dashboard(status)))),
     };
+    this.releaseMemoryAtDeath();
+  }
+
+  /** All simulated nodes share the memory budget of this process, and the handlers of a dead node never end. */
+  private releaseMemoryAtDeath(): void {
+    const unanswered = new Set<IncomingMessage>();
+    for (const server of Object.values(this.servers)) {
+      server.prependListener("request", (req, res) => {
+        unanswered.add(req);
+        res.once("finish", () => unanswered.delete(req));
+      });
+    }
+    void this.run.ended.then(() => unanswered.forEach(releaseMemory));
   }
 
   send(request: Request): Promise<Answered> {

@@ -27,6 +27,8 @@ interface OperationBase {
   /** The traits of the starting states in which the operation has an effect. */
   readonly needs?: readonly string[];
   readonly needsMasterKey?: boolean;
+  /** The objects of the starting state are not encrypted, as if they were older than the master key. */
+  readonly needsPlaintext?: boolean;
   /** Adds to the starting state. A step that both operations have runs once. */
   readonly prepare?: readonly Step[];
 }

@@ -1,6 +1,7 @@
 import { isUnavailable } from "../lagging/judge.ts";
 import { Normalizer } from "../lagging/normalizer.ts";
 import { type Site, Violation } from "../lagging/site.ts";
+import type { NodeRun } from "../node-run.ts";
 import type { Host } from "../sim-cluster.ts";
 import { Client, type Exchange } from "./client.ts";
 import { Fixture } from "./fixture.ts";
@@ -42,8 +43,11 @@ export class Trial {
   async prepare(host: Host, state: State): Promise<void> {
     const { a, b } = this.pair;
     const client = new Client(this.site, host);
-    const steps = new Set([state.build, ...(a.prepare ?? []), ...(b.prepare ?? [])]);
-    for (const step of steps) await step(client, this.fixture);
+    const { keySelector } = (host.run as NodeRun).objects;
+    keySelector.encryptsOnlyOnRequest = Boolean(a.needsPlaintext || b.needsPlaintext);
+    await state.build(client, this.fixture);
+    keySelector.encryptsOnlyOnRequest = false;
+    for (const step of new Set([...(a.prepare ?? []), ...(b.prepare ?? [])])) await step(client, this.fixture);
   }
 
   /** `bodyDelayMs` is the time between the headers of a request and its body. */

@@ -173,6 +173,7 @@ const ATTRIBUTES: readonly Operation[] = [
     name: "http:encrypt",
     needs: ["object"],
     needsMasterKey: true,
+    needsPlaintext: true,
     request: ({ bucket }) => http(`POST /encryption/?place=${bucket}/${KEY}`),
     essenceOf: (body) => body.replaceAll(/^.*"checked".*\n/gm, ""),
   },
