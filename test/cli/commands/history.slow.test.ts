@@ -12,7 +12,12 @@ const SECRET = "a secret for this test";
 const folders = new TemporaryFolders();
 let node: StartedNode;
 beforeAll(async () => {
-  node = await startNode({ CASK_MAX_UPLOAD_SIZE: "100000", CASK_CLUSTER_SECRET: SECRET, CASK_S3_API_PORT: "0" });
+  node = await startNode({
+    CASK_MAX_UPLOAD_SIZE: "100000",
+    CASK_CLUSTER_SECRET: SECRET,
+    CASK_GOSSIP_PORT: "0",
+    CASK_S3_API_PORT: "0",
+  });
 });
 afterAll(() => Promise.all([node.stop(), folders.removeAll()]));
 afterEach(() => jest.restoreAllMocks());
