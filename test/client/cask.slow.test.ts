@@ -9,7 +9,11 @@ import { NodeRequests } from "../../src/client/node-requests.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { type StartedNode, startNode } from "../../src/server/node/start-node.ts";
+import { ManualClock } from "../support/fakes/manual-clock.ts";
+import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
+
+const RESPONSE_TIMEOUT_MS = 30_000;
 
 let node: StartedNode;
 let cask: Cask;
@@ -137,12 +141,15 @@ test("a node that does not respond is given up, and only given nodes are asked",
   const silent = createServer(() => void asked++);
   await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
   const url = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
-  const clock = new SystemClock();
-  clock.timer = (_ms, then) => SystemClock.prototype.timer.call(clock, 200, then);
-  const both = new NodeRequests({ nodes: [url, node.url], clock });
-  expect((await both.send("/healthz"))?.status).toBe(200);
+  const manualClock = new ManualClock();
+  const both = new NodeRequests({ nodes: [url, node.url], clock: manualClock });
+  const response = both.send("/healthz");
+  await until("the silent node is asked", async () => asked > 0);
+  await manualClock.advance(RESPONSE_TIMEOUT_MS);
+  expect((await response)?.status).toBe(200);
   expect(asked).toBe(1);
   expect(both.node).toEqual(node.url);
+  const clock = new SystemClock();
   clock.timer = (_ms, then) => SystemClock.prototype.timer.call(clock, 3_000, then);
   const more = Buffer.alloc(16 * 2 ** 20); // than fits into the buffers of a connection
   const { key } = await new Cask({ nodes: [url, node.url], clock }).store(more);
