@@ -86,8 +86,8 @@ describe.each([FAKE_S3, VERSITYGW])("the lease of a prefix on $name", (kind) => 
     expect(lost).toEqual([expect.objectContaining({ code: "ROOT_IN_USE" })]);
     await storeBlob(taken?.backend as never, bytesOf(10));
     await frozen.close();
-    // the rejected node did not release the lease
-    await expect(open({ timing })).rejects.toMatchObject({ code: "ROOT_IN_USE" });
+    // The rejected node did not release the lease. This start has the usual timing, so the lease is not stale for it.
+    await expect(open()).rejects.toMatchObject({ code: "ROOT_IN_USE" });
     await taken?.backend.close();
   });
 
