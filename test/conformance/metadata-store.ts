@@ -266,9 +266,12 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
 
   it("lets an upload pass while many objects end", async () => {
     const ids = await Promise.all(Array.from({ length: 100 }, (_, i) => put(`old/${i}`)));
+    // If the disk stalled for a second, the upload would count as over, and all objects would end at once.
+    const nowMs = new SystemClock().nowMs();
+    const stoppedClock = jest.spyOn(SystemClock.prototype, "nowMs").mockReturnValue(nowMs);
     const uploading = put("new");
     const ending = metastore.endObjects(ids);
-    await uploading;
+    await uploading.finally(() => stoppedClock.mockRestore());
     expect(names("old/").files).not.toEqual([]);
     await ending;
     expect(names("").files).toEqual(["new"]);
