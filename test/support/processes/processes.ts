@@ -218,7 +218,9 @@ export class ProcessCluster {
     await until("all nodes count on the same quorum", async () => {
       const statuses = await Promise.all(this.nodes.map((node) => node.status()));
       const lowestQuorum = Math.min(...statuses.map(({ names }) => names.quorum));
-      return !statuses.some(({ names }) => names.least_quorum < lowestQuorum);
+      if (!statuses.some(({ names }) => names.least_quorum < lowestQuorum)) return true;
+      await this.node(0).json("/status/?notices"); // an idle node makes that round only when it is surveyed
+      return false;
     });
   }
 
