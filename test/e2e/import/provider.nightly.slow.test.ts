@@ -18,8 +18,6 @@ import {
   useProvider,
 } from "../../support/import/provider-site.ts";
 
-jest.setTimeout(120_000);
-
 useProvider();
 
 describe("after a client has changed a bucket", () => {
