@@ -76,6 +76,8 @@ export class FakeS3 {
     this.server = createServer((request, response) => {
       this.serve(request, response).catch((error: unknown) => response.destroy(error as Error));
     });
+    // After a pause of this process, it could close an idle connection just when a client uses it again.
+    this.server.keepAliveTimeout = 0;
   }
 
   static async start(bucket: string): Promise<FakeS3> {
