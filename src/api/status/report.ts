@@ -13,7 +13,7 @@ export function ownReport(context: StatusContext) {
   const { incomplete, spread } = cluster.nodeInfo();
   const { reconcile, drain } = antiEntropy.status();
   const voting = replicator.voting();
-  // Only a round raises the least quorum, and an idle node makes none.
+  // Only a round raises the least quorum, and an idle node waits a minute for its next.
   if (voting.leastQuorum < voting.quorum) replicator.rounds.noteUse();
   const state = {
     acceptsBlobs: writes.isWriteable,

@@ -219,7 +219,7 @@ export class ProcessCluster {
       const statuses = await Promise.all(this.nodes.map((node) => node.status()));
       const lowestQuorum = Math.min(...statuses.map(({ names }) => names.quorum));
       if (!statuses.some(({ names }) => names.least_quorum < lowestQuorum)) return true;
-      await this.node(0).json("/status/?notices"); // an idle node makes that round only when it is surveyed
+      await this.node(0).json("/status/?notices"); // an idle node would wait a minute for that round
       return false;
     });
   }

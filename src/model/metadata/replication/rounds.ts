@@ -114,7 +114,10 @@ export class Rounds {
     if (members.isLearner) return clock.nowMs() >= this.askedMs + LEARNER_FETCH_EVERY_MS && isUnsure();
     if (this.isBusy) return true;
     const isWaiting = members.needsRound || isUnsure() || !this.reconfiguration.isWanted;
-    return isWaiting && clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
+    if (isWaiting) return clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
+    // A peer may have raised its quorum since the last round, and only another round raises the least quorum. If that
+    // peer stopped first, this node would have to assume that it holds changes alone.
+    return members.leastQuorum < members.quorum && clock.nowMs() >= this.askedMs + IDLE_FETCH_EVERY_MS;
   }
 
   /** Rounds leave learners out, but `stable` needs their answers. */
