@@ -30,8 +30,8 @@ export async function holdersOf({ cluster, copyOf }: HealingCluster, key: Key): 
 }
 
 /**
- * Stores a blob on exactly its three owners. An upload passes over an owner that is suspected. A slow one may be answered
- * with two replicas, or leave a fourth on a spare node, so its blob is not used.
+ * Stores a blob with exactly three replicas. It waits while a node is suspected, because an upload would pass over that
+ * owner, and the trim would then move a replica. A slow upload can leave a fourth on a spare node, so its blob is not used.
  */
 export async function storeRandom(cluster: ProcessCluster, size: number): Promise<Key> {
   const hasSpareNode = cluster.nodes.length > COPIES;
@@ -44,9 +44,9 @@ export async function storeRandom(cluster: ProcessCluster, size: number): Promis
     const stored = await post(cluster.node(0), randomBytes(size));
     if (!stored.success) throw new Error(`an upload returned status ${stored.status}: ${stored.error?.message}`);
     const mayBeHedged = hasSpareNode && performance.now() - startedMs >= PUT_HEDGE_MS;
-    if (stored.copies === COPIES && !mayBeHedged) return stored.key as Key;
+    if (!mayBeHedged) return stored.key as Key;
   }
-  throw new Error(`${UPLOAD_ATTEMPTS_COUNT} uploads in a row were slow, or got fewer than ${COPIES} replicas`);
+  throw new Error(`${UPLOAD_ATTEMPTS_COUNT} uploads in a row took more than ${PUT_HEDGE_MS} ms`);
 }
 
 function stepsOn(made: () => HealingCluster) {

@@ -89,7 +89,7 @@ async function uploadLarge(machine: Machine, s3: S3) {
     // A download waits only a second for the holder to hash its replica.
     await withoutStall(settle, checkDownload);
     if (quarantined().length > 0) break;
-    writeFileSync(path, intact, { flag: "r+" });
+    writeFileSync(path, intact);
   }
   await soon("the damaged replica is in quarantine", async () => quarantined().length === 1);
   s3.destroy();

@@ -34,15 +34,13 @@ export async function startServerWith(more: Record<string, string>, program: str
     await exited;
     await rm(folder, { recursive: true, force: true });
   };
-  const probe = { method: "GET", path: "/minio/admin/v3/list-canned-policies" };
-  await until(
-    `${program} answers`,
-    async () => (await sendSigned(url, probe, ROOT).catch(() => null))?.status === 200,
-  ).catch(async (error) => {
+  const answers = async (operation: string) =>
+    (await sendSigned(url, { method: "GET", path: `/minio/admin/v3/${operation}` }, ROOT)).status === 200;
+  // MinIO's first load of users and policies can undo changes made meanwhile. The second request waits for it.
+  const isReady = async () => (await answers("list-canned-policies")) && answers("list-users");
+  await until(`${program} answers`, isReady).catch(async (error) => {
     await stop();
     throw error;
   });
-  // MinIO's first load of users and policies can undo changes made meanwhile. This request waits for it.
-  await sendSigned(url, { method: "GET", path: "/minio/admin/v3/list-users" }, ROOT);
   return { url, stop };
 }
