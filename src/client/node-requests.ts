@@ -8,7 +8,7 @@ const PAUSE_MS = 500;
 /** A node that failed is asked last for this time. */
 const AVOID_MS = 30_000;
 /** The timeout until a response begins. */
-const RESPONSE_TIMEOUT_MS = 30_000;
+export const RESPONSE_TIMEOUT_MS = 30_000;
 /** Time in which a node must accept more of an upload, or respond after its end. */
 const UPLOAD_TIMEOUT_MS = 120_000;
 const PROBE_TIMEOUT_MS = 2_000;

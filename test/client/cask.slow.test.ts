@@ -5,15 +5,13 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { Cask as BrowserCask, type Bucket, type FileEntry } from "../../src/client/cask.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
-import { NodeRequests } from "../../src/client/node-requests.ts";
+import { NodeRequests, RESPONSE_TIMEOUT_MS } from "../../src/client/node-requests.ts";
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { type StartedNode, startNode } from "../../src/server/node/start-node.ts";
 import { ManualClock } from "../support/fakes/manual-clock.ts";
 import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
-
-const RESPONSE_TIMEOUT_MS = 30_000;
 
 let node: StartedNode;
 let cask: Cask;

@@ -52,5 +52,4 @@ function commands(data: string, backup: string): string[] {
       await Promise.all([old.stop(), next.stop()]);
     }
   },
-  60_000,
 );

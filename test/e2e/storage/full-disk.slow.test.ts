@@ -43,7 +43,6 @@ testStartOnFullDisk("kill");
       }
     });
   },
-  60_000,
 );
 
 (reason ? test.skip : test)(
@@ -72,5 +71,4 @@ testStartOnFullDisk("kill");
       }
     });
   },
-  60_000,
 );

@@ -67,5 +67,4 @@ afterAll(() => folders.removeAll());
       }
     });
   },
-  90_000,
 );

@@ -55,6 +55,5 @@ export function testStartOnFullDisk(...ends: ("kill" | "stop")[]): void {
         }
       });
     },
-    60_000,
   );
 }

@@ -39,5 +39,4 @@ afterAll(() => folders.removeAll());
       await node.stop();
     }
   },
-  120_000,
 );
