@@ -17,8 +17,7 @@ export default {
   extensionsToTreatAsEsm: [],
   setupFiles: ["<rootDir>/test/support/erase-released.ts"],
   setupFilesAfterEnv: ["<rootDir>/test/support/equal-buffers.ts"],
-  // Only ends a test that hangs. It exceeds the limit of `until`, whose error says what has not happened.
-  testTimeout: 120_000,
+  testTimeout: 60_000,
   maxWorkers: 2,
   transformIgnorePatterns: [
     "/node_modules/(?!@noble/|@exodus/|envalid/|client-zip/|jose/|commander/|fast-check/|pure-rand/)",

@@ -10,6 +10,7 @@ import { until } from "../support/processes/processes.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 
 const KEYS = { CASK_ACCESS_KEYS: "admin:a-long-secret:admin" };
+jest.setTimeout(60_000);
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 

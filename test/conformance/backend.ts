@@ -427,7 +427,7 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
         expect(await listKeys(backend, undefined, to)).toEqual(stored.slice(0, 900));
         expect(await listKeys(backend, from, from)).toEqual([]);
         expect(await listKeys(backend, keyOfHex("0".repeat(40)), keyOfHex("f".repeat(40)))).toEqual(stored);
-      });
+      }, 60_000);
     });
 
     // Go Cask checked only whether a file exists, so a new upload repaired nothing, and its repair

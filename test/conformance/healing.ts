@@ -93,7 +93,7 @@ export function scrubHealsDamage(made: () => HealingCluster, damagedCount: numbe
       if (!vanished) for (const node of nodes) expect(await made().isQuarantined(node, key)).toBe(true);
     }
     await expectNoGarbage(made());
-  });
+  }, 120_000);
 }
 
 /** Tests that a cluster of real nodes repairs damaged replicas, whatever backend it uses. */
@@ -114,6 +114,7 @@ export function healsDamage(made: () => HealingCluster): void {
         expect(await made().isQuarantined(node, key)).toBe(true);
       }
     },
+    60_000,
   );
 
   test("a blob without an intact replica is answered with a 5xx status and its key, and other blobs stay available", async () => {
@@ -133,7 +134,7 @@ export function healsDamage(made: () => HealingCluster): void {
     expect(await answer.text()).toContain(key);
     expect((await fetchFile(last, other)).status).toBe(200);
     await expectNoGarbage(made());
-  });
+  }, 90_000);
 }
 
 /** Distributes the damage over the nodes. */

@@ -24,43 +24,47 @@ const CLUSTERS: Record<string, string[]> = {
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
 
-(hasPrometheus ? test : test.skip)("with several clusters, each alert is about one of them", async () => {
-  const nodes = createServer((req, res) => {
-    const [, job = "", index] = (req.url ?? "").split("/");
-    res.writeHead(200, { "content-type": "text/plain; version=0.0.4" }).end(`${CLUSTERS[job]?.[Number(index)]}\n`);
-  }).listen(0, "127.0.0.1");
-  await once(nodes, "listening");
-  const targets = [`127.0.0.1:${(nodes.address() as AddressInfo).port}`];
-  const scrapes = Object.entries(CLUSTERS).map(([job, members]) => ({
-    job_name: job,
-    static_configs: members.map((_, i) => ({
-      targets,
-      labels: { instance: `${i}`, __metrics_path__: `/${job}/${i}` },
-    })),
-  }));
-  const config = {
-    global: { scrape_interval: "1s", evaluation_interval: "1s" },
-    rule_files: [resolve("deploy/monitoring/alerts.yaml")],
-    scrape_configs: scrapes,
-  };
-  const cwd = await folders.make();
-  writeFileSync(join(cwd, "prometheus.yml"), JSON.stringify(config));
-  const [port] = await freePorts(1);
-  const prometheus = spawn("prometheus", [`--web.listen-address=127.0.0.1:${port}`], { cwd, stdio: "ignore" });
-  const exited = once(prometheus, "exit");
-  try {
-    await eventually(async () => {
-      const response = await fetch(`http://127.0.0.1:${port}/api/v1/alerts`);
-      const { data } = (await response.json()) as { data: { alerts: { labels: Record<string, string> }[] } };
-      expect(data.alerts.map(({ labels }) => `${labels["alertname"]} ${labels["job"]}`).sort()).toEqual([
-        "CaskCertificateExpires staging",
-        "CaskClusterSplit split",
-        "CaskFilesLost staging",
-      ]);
-    }, 60_000);
-  } finally {
-    prometheus.kill();
-    await exited;
-    nodes.close().closeAllConnections();
-  }
-});
+(hasPrometheus ? test : test.skip)(
+  "with several clusters, each alert is about one of them",
+  async () => {
+    const nodes = createServer((req, res) => {
+      const [, job = "", index] = (req.url ?? "").split("/");
+      res.writeHead(200, { "content-type": "text/plain; version=0.0.4" }).end(`${CLUSTERS[job]?.[Number(index)]}\n`);
+    }).listen(0, "127.0.0.1");
+    await once(nodes, "listening");
+    const targets = [`127.0.0.1:${(nodes.address() as AddressInfo).port}`];
+    const scrapes = Object.entries(CLUSTERS).map(([job, members]) => ({
+      job_name: job,
+      static_configs: members.map((_, i) => ({
+        targets,
+        labels: { instance: `${i}`, __metrics_path__: `/${job}/${i}` },
+      })),
+    }));
+    const config = {
+      global: { scrape_interval: "1s", evaluation_interval: "1s" },
+      rule_files: [resolve("deploy/monitoring/alerts.yaml")],
+      scrape_configs: scrapes,
+    };
+    const cwd = await folders.make();
+    writeFileSync(join(cwd, "prometheus.yml"), JSON.stringify(config));
+    const [port] = await freePorts(1);
+    const prometheus = spawn("prometheus", [`--web.listen-address=127.0.0.1:${port}`], { cwd, stdio: "ignore" });
+    const exited = once(prometheus, "exit");
+    try {
+      await eventually(async () => {
+        const response = await fetch(`http://127.0.0.1:${port}/api/v1/alerts`);
+        const { data } = (await response.json()) as { data: { alerts: { labels: Record<string, string> }[] } };
+        expect(data.alerts.map(({ labels }) => `${labels["alertname"]} ${labels["job"]}`).sort()).toEqual([
+          "CaskCertificateExpires staging",
+          "CaskClusterSplit split",
+          "CaskFilesLost staging",
+        ]);
+      }, 60_000);
+    } finally {
+      prometheus.kill();
+      await exited;
+      nodes.close().closeAllConnections();
+    }
+  },
+  90_000,
+);

@@ -17,4 +17,4 @@ test("nobody reads or deletes what was never granted to them, under the faults o
     missing = missing.filter((event) => !events.includes(event));
   }
   expect(missing).toEqual([]);
-});
+}, 60_000);

@@ -11,6 +11,10 @@ test("the continuous backup equals a fresh snapshot and keeps its promise throug
 }, 300_000);
 
 // Seed 4 has three nodes. `npm run campaign backup-recovery` runs more.
-test.each([1, 4])("each restore after an attack keeps its three rules: seed %i", async (seed) => {
-  expect((await runRecovery(seed)).problem).toBeNull();
-});
+test.each([1, 4])(
+  "each restore after an attack keeps its three rules: seed %i",
+  async (seed) => {
+    expect((await runRecovery(seed)).problem).toBeNull();
+  },
+  120_000,
+);

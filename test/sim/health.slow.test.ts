@@ -35,4 +35,4 @@ test("a drain that ended before the other nodes lost their replicas counts only 
   const heldCount = site.storedBytes(0) / 1_000;
   expect(heldCount).toBeGreaterThan(0);
   for (const bucket of buckets) expect(bucket.blobCount).toBeGreaterThanOrEqual(heldCount);
-});
+}, 60_000);

@@ -13,8 +13,8 @@ test("the past is right or unknown, and locks hold, under the faults of seven se
   }
   const needed = ["known answer", "rollback changed a file", "undo changed a file", "lock refused a deletion"];
   expect([...all.counts.keys()]).toEqual(expect.arrayContaining(needed));
-});
+}, 60_000);
 
 test("a rollback leaves a file alone if a wrong clock would keep its undo from knowing the present", async () => {
   expect((await runPast(2_209)).problem).toBeNull();
-});
+}, 60_000);

@@ -28,4 +28,4 @@ test("locks hold, and nodes agree on all versions, under the faults of six seeds
   }
   expect(locked).toBeGreaterThan(5);
   expect(refused).toBeGreaterThan(0);
-});
+}, 60_000);

@@ -114,4 +114,4 @@ test("a cluster repairs a damaged policy and a damaged row id, and denies meanwh
   } finally {
     await peer.stop();
   }
-});
+}, 60_000);

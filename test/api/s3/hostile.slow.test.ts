@@ -117,4 +117,4 @@ it("answers 300 hostile requests with the right code, stores nothing, and keeps 
   const { body } = await sendSigned(url, { method: "GET", path: "/docs" }, WRITER);
   expect(body).toContain("<Name>docs</Name>");
   expect(body).not.toContain("<Contents>");
-});
+}, 60_000);

@@ -19,4 +19,4 @@ test("the public metrics of a node with access keys name no bucket, object, key,
   } finally {
     await node.stop();
   }
-});
+}, 60_000);

@@ -163,7 +163,7 @@ describe("a round", () => {
     expect(await newestIntactChain(target, files.slice(0, 60))).toHaveLength(60);
     expect(await newestIntactChain(target, files)).toHaveLength(2);
     await assertEqualsFreshSnapshot(site, target);
-  });
+  }, 60_000);
 
   test("gives unchanged objects their versions when versioning is enabled", async () => {
     const { site, target, clients, round } = await setUp();

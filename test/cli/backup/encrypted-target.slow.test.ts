@@ -17,6 +17,8 @@ import { MemoryTarget } from "../../support/backup/memory-target.ts";
 import { Calendar, DAY_MS, Site } from "../../support/backup/site.ts";
 import { streamOf } from "../../support/fakes/stub.ts";
 
+jest.setTimeout(60_000);
+
 // These tests unlock about a hundred times. The end-to-end tests check the real cost parameters.
 jest.mock("node:crypto", () => {
   const crypto = jest.requireActual("node:crypto");

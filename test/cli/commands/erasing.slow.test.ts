@@ -5,6 +5,8 @@ import { Terminal } from "../../../src/cli/commands/terminal.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
+jest.setTimeout(60_000);
+
 const headers = { authorization: "Bearer secret-of-boss" };
 const folders = new TemporaryFolders();
 const nodes: StartedNode[] = [];

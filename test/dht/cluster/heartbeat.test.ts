@@ -145,7 +145,7 @@ describe("of two processes with one UUID,", () => {
     await network.kill(two);
     await network.until("the remaining node is writeable again", 120_000, () => one.cluster.isWriteable);
     expect(one.refusals).toEqual([]);
-  });
+  }, 60_000);
 
   test("the second is accepted if it is a restart of the first", async () => {
     const [, b] = (await clusterOf("a", "b")) as [NetworkNode, NetworkNode];

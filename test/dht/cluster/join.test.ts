@@ -245,7 +245,7 @@ describe("after a network partition", () => {
     network.partition();
     await network.until("all nodes are alive again", 30_000, allAlive(4));
     await network.stop();
-  });
+  }, 60_000);
 
   test("halves that never knew each other join through their seeds", async () => {
     const network = new ClusterNetwork();
@@ -259,7 +259,7 @@ describe("after a network partition", () => {
     await network.until("the nodes have joined", 15_000, () => a.cluster.joined && b.cluster.joined);
     expect([statesSeenBy(a), statesSeenBy(b)]).toEqual([{ b: "alive" }, { a: "alive" }]);
     await network.stop();
-  });
+  }, 60_000);
 });
 
 test("a node whose only neighbor is itself has none", async () => {

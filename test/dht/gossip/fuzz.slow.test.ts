@@ -11,4 +11,4 @@ test("20,000 mutated packets and 500 mutated streams are rejected or decoded wit
     expect.arrayContaining(["compound", "crc", "key", "limit", "lzw", "msgpack", "short", "text", "type", "vsn"]),
   );
   expect(report.packetMaxBytes).toBeLessThan(1024 * 1024);
-});
+}, 60_000);

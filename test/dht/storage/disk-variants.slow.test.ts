@@ -11,7 +11,7 @@ import { openTiers } from "../../support/storage/real-tiers.ts";
 import { tiersUnderTest } from "../../support/storage/tiers-under-test.ts";
 
 const folders = new TemporaryFolders();
-afterAll(() => folders.removeAll()); // each data folder has hundreds of folders
+afterAll(() => folders.removeAll(), 60_000); // each data folder has hundreds of folders
 
 // tiered.test.ts checks the same rules with the default settings.
 for (const [name, settings] of [

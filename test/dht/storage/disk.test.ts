@@ -6,7 +6,7 @@ import { openDisk } from "../../support/storage/disk-under-test.ts";
 import { openTiers } from "../../support/storage/real-tiers.ts";
 
 const folders = new TemporaryFolders();
-afterAll(() => folders.removeAll()); // each data folder has hundreds of folders
+afterAll(() => folders.removeAll(), 60_000); // each data folder has hundreds of folders
 
 describe("a test write", () => {
   test("leaves nothing behind, and rejects if the disk does", async () => {

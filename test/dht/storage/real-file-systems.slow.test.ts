@@ -27,6 +27,7 @@ import {
 import { bytesOf, fetchBlob, storeBlob } from "../../support/storage/store-blob.ts";
 import { exhaust } from "../../support/storage/volume-kinds.ts";
 
+jest.setTimeout(120_000);
 afterAll(() => folders.removeAll());
 
 describeIfPossible("the kernel's error", () => {

@@ -10,9 +10,13 @@ test.each([
     { through: withoutSyncs((what) => what === "folder"), steps: ["rename s3-claim.json.new", "after PUT owner"] },
     /does not open/,
   ],
-] as const)("reveals within 60 seeds that %s are missing", async (_, options, expected) => {
-  for (let seed = 1; seed <= 60; seed++) {
-    if ((await crash(seed, options)).faults.some((fault) => expected.test(fault))) return;
-  }
-  throw new Error("not found");
-});
+] as const)(
+  "reveals within 60 seeds that %s are missing",
+  async (_, options, expected) => {
+    for (let seed = 1; seed <= 60; seed++) {
+      if ((await crash(seed, options)).faults.some((fault) => expected.test(fault))) return;
+    }
+    throw new Error("not found");
+  },
+  120_000,
+);

@@ -50,4 +50,4 @@ test(`${OPERATIONS} operations through a proxy that injects errors, disconnectio
     proxy.fault = () => undefined;
     await backend.close();
   }
-});
+}, 120_000);

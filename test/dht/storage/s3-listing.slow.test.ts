@@ -45,7 +45,7 @@ describe.each([FAKE_S3, VERSITYGW])("a listing of 3,500 keys on $name", (kind) =
       stored.push(...batch.map(keyOfBytes));
     }
     stored.sort();
-  });
+  }, 120_000);
   afterAll(() => server.stop());
 
   test("returns all of them in order under a prefix of several folders, and counts unrecognised objects without changing them", async () => {
@@ -61,7 +61,7 @@ describe.each([FAKE_S3, VERSITYGW])("a listing of 3,500 keys on $name", (kind) =
     expect(requests.list).toBeGreaterThanOrEqual(4);
     expect(await listKeys(backend, stored[1_234], stored[3_456])).toEqual(stored.slice(1_234, 3_456));
     await backend.close();
-  });
+  }, 60_000);
 });
 
 test("a listing retries after an error, and continues while objects are added and deleted", async () => {

@@ -151,7 +151,7 @@ describe("a segment whose blobs don't fit into the free space, without a ballast
       disk.beforeCall = () => undefined;
       await expectExactly(await open(after ?? disk.crash(random)), kept);
     }
-  });
+  }, 120_000);
 
   test("survives a crash after each truncation, with deletions before and after the checkpoint", async () => {
     let { disk, backend } = await filled();

@@ -10,7 +10,7 @@ import { openWithSegments, tiersUnderTest } from "../../support/storage/tiers-un
 import { WatchedFiles } from "../../support/storage/watched-files.ts";
 
 const folders = new TemporaryFolders();
-afterAll(() => folders.removeAll()); // each data folder has hundreds of folders
+afterAll(() => folders.removeAll(), 60_000); // each data folder has hundreds of folders
 
 backendConformance("inventory over segments and files", async () =>
   tiersUnderTest(await folders.make(), { isInInventory: true }),

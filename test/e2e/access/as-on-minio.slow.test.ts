@@ -54,7 +54,7 @@ const REQUESTS = ["wiki", "payroll"].flatMap((bucket) => [
       await mc(server, "admin policy create it own policy.json");
       await mc(server, `admin policy attach it own --user ${USER.name}`);
     }
-  });
+  }, 90_000);
   afterAll(async () => {
     await Promise.all([cask?.stop(), minio?.stop()]);
     await folders.removeAll();

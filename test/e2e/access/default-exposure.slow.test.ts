@@ -114,20 +114,24 @@ function isReadableByOthers(path: string): boolean {
   return (stats.mode & 0o001) !== 0 && readdirSync(path).some((name) => isReadableByOthers(join(path, name)));
 }
 
-test.each(WAYS)("$name exposes what SECURITY.md says", async ({ name, args, as, env }) => {
-  const cwd = realpathSync(await folders.make());
-  const { config } = await previewStart(as, { ...env, HOME: cwd });
-  const url = await start(args, env, cwd);
-  const fromPath = `local-${hash("sha1", join(cwd, "data/node0")).slice(0, 8)}`;
-  const guesses = ["minioadmin", "only-for-this-machine", fromPath];
-  const overHttp = await abilitiesAt(url, guesses);
-  const stranger = config.CASK_HOST === "127.0.0.1" ? [] : overHttp;
-  const page = await abilitiesAt(url, guesses, FOREIGN_PAGE);
-  const localUser = isReadableByOthers(join(cwd, "data")) ? [...overHttp, "read the files"] : overHttp;
+test.each(WAYS)(
+  "$name exposes what SECURITY.md says",
+  async ({ name, args, as, env }) => {
+    const cwd = realpathSync(await folders.make());
+    const { config } = await previewStart(as, { ...env, HOME: cwd });
+    const url = await start(args, env, cwd);
+    const fromPath = `local-${hash("sha1", join(cwd, "data/node0")).slice(0, 8)}`;
+    const guesses = ["minioadmin", "only-for-this-machine", fromPath];
+    const overHttp = await abilitiesAt(url, guesses);
+    const stranger = config.CASK_HOST === "127.0.0.1" ? [] : overHttp;
+    const page = await abilitiesAt(url, guesses, FOREIGN_PAGE);
+    const localUser = isReadableByOthers(join(cwd, "data")) ? [...overHttp, "read the files"] : overHttp;
 
-  const cells = [stranger, page, localUser].map((abilities) => abilities.join(", ") || "nothing");
-  const row = readFileSync("SECURITY.md", "utf8")
-    .split("\n")
-    .find((line) => line.startsWith(`| ${name} |`));
-  expect(`| ${[name, ...cells].join(" | ")} |`).toBe(row);
-});
+    const cells = [stranger, page, localUser].map((abilities) => abilities.join(", ") || "nothing");
+    const row = readFileSync("SECURITY.md", "utf8")
+      .split("\n")
+      .find((line) => line.startsWith(`| ${name} |`));
+    expect(`| ${[name, ...cells].join(" | ")} |`).toBe(row);
+  },
+  90_000,
+);

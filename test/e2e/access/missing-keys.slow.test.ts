@@ -39,4 +39,4 @@ test("a node that was started without the access keys of the others serves nobod
   } finally {
     await cluster.stop();
   }
-});
+}, 60_000);

@@ -108,7 +108,7 @@ async function attack(page: Page, base: string): Promise<unknown> {
       for (const base of bases) expect(await attack(page, base)).toEqual([]);
     }
     expect(await stateOf(node)).toEqual(before);
-  });
+  }, 120_000);
 
   test("gives nothing to a site whose host name leads to the node", async () => {
     const before = await stateOf(node);
@@ -120,5 +120,5 @@ async function attack(page: Page, base: string): Promise<unknown> {
       expect(await attack(page, own)).toEqual([]);
     }
     expect(await stateOf(node)).toEqual(before);
-  });
+  }, 120_000);
 });

@@ -64,4 +64,4 @@ test("the cluster secret can be changed in a running cluster without a failed up
   } finally {
     await cluster.stop();
   }
-});
+}, 90_000);

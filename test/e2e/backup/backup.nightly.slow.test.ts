@@ -52,4 +52,5 @@ function commands(data: string, backup: string): string[] {
       await Promise.all([old.stop(), next.stop()]);
     }
   },
+  60_000,
 );

@@ -95,4 +95,5 @@ async function vandalize(offsite: Server): Promise<void> {
     expect(String((await replacement.send("GET /docs/early", "", {}, user)).body)).toBe("in the snapshot");
     expect(String((await replacement.send("GET /docs/late", "", {}, user)).body)).toBe("in a change file");
   },
+  120_000,
 );

@@ -11,4 +11,4 @@ test("returns all blobs to many clients while one of two owners is suspended", a
   cluster.node(3).signal("SIGSTOP");
   const answers = await fetchAll(cluster.node(0), [...blobs.keys()], cluster.nodes.slice(0, 3));
   for (const [key, bytes] of blobs) expect(answers.get(key)?.bytes.equals(bytes)).toBe(true);
-});
+}, 60_000);

@@ -39,4 +39,4 @@ test("returns the right small blobs in batches, and handles large, absent and da
   expect(absent.map((key) => answers.get(key)?.status)).toEqual(absent.map(() => 404));
   expect(damaged).toBeDefined();
   expect(await batchesAskedOf(owner)).toBeGreaterThan(0);
-});
+}, 120_000);

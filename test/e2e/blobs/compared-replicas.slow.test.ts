@@ -5,6 +5,8 @@ import { BlockFingerprints } from "../../../src/dht/replica/fingerprints.ts";
 import { digestOfFingerprints, encodeFingerprints } from "../../../src/dht/replica/stored-fingerprints.ts";
 import { ProcessCluster, post, SECRET } from "../../support/processes/processes.ts";
 
+jest.setTimeout(120_000);
+
 let cluster: ProcessCluster;
 beforeAll(async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "3" });

@@ -12,4 +12,4 @@ test("nodes that are killed during uploads lose no acknowledged blob, return no 
   );
   expect({ seed, faults: result.faults }).toEqual({ seed, faults: [] });
   expect(result.acknowledged).toBeGreaterThan(0);
-});
+}, 120_000);

@@ -22,7 +22,7 @@ test("with a write quorum of 2, uploads succeed while one of three nodes is down
     async () => (await third.json<Inventory>("/status/")).repair.inventory.keys === 10,
   );
   await expectAll(third, files);
-});
+}, 60_000);
 
 interface Inventory {
   readonly repair: { readonly inventory: { readonly keys: number | null } };

@@ -21,7 +21,7 @@ test("with one of three nodes killed, all files stay readable, and uploads that 
   });
   // The replicas that were made stay and can be read.
   expect((await fetchFile(second, refused.key)).status).toBe(200);
-});
+}, 60_000);
 
 test("a large download goes on while either of the nodes with a replica is killed", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "2", CASK_MAX_REPLICATION: "2" });
@@ -41,4 +41,4 @@ test("a large download goes on while either of the nodes with a replica is kille
     holder.start();
     await cluster.untilMet();
   }
-});
+}, 60_000);

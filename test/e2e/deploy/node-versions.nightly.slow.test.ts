@@ -16,6 +16,7 @@ import {
 import { until } from "../../support/processes/processes.ts";
 import { Server } from "../../support/takeover/server.ts";
 
+jest.setTimeout(120_000);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const lowestPin = Object.values(pins).sort((a, b) => a.localeCompare(b, "en", { numeric: true }))[0] as string;

@@ -14,6 +14,7 @@ import {
 import { INHERITED } from "../../support/processes/processes.ts";
 import { sourceFiles } from "../../support/rules/source-files.ts";
 
+jest.setTimeout(120_000);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** These fail if Node.js changes an undocumented part of its sockets or HTTP parser that cask relies on. */

@@ -54,4 +54,4 @@ it("a full cache keeps what is used, and removes other results with their blobs"
   } finally {
     await alone.stop();
   }
-});
+}, 120_000);

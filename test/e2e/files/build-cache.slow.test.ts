@@ -4,7 +4,7 @@ import { ProcessCluster } from "../../support/processes/processes.ts";
 let cluster: ProcessCluster;
 beforeAll(async () => {
   cluster = await ProcessCluster.start(3);
-});
+}, 60_000);
 afterAll(() => cluster.stop());
 
 it("a build goes on while one node is down and another one is frozen", async () => {
@@ -30,4 +30,4 @@ it("a build goes on while one node is down and another one is frozen", async () 
     ];
   }
   expect(answers).toEqual(Object.fromEntries(Object.keys(answers).map((i) => [i, [200, 404, 200, 409, 200, 200]])));
-});
+}, 120_000);

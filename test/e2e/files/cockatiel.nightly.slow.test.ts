@@ -118,5 +118,5 @@ if (reason) console.warn(`skipped the tests of partitions: ${reason}`);
     await untilSeen(at(0), "dead");
     expect(await put(at(0), "/alone.txt", "alone")).toMatchObject({ status: 201, copies: "1/3" });
     await untilUploadsDoNotWait(at(0));
-  });
+  }, 120_000);
 });

@@ -104,7 +104,7 @@ test("after SIGHUP, the status shows the new key in use without an upload", asyn
   } finally {
     await cluster.stop();
   }
-});
+}, 120_000);
 
 test("a refused reload is a problem in the status, until one succeeds", async () => {
   const cluster = await ProcessCluster.prepare(1, { CASK_REPLICATION: "1" });
@@ -131,4 +131,4 @@ test("a refused reload is a problem in the status, until one succeeds", async ()
   } finally {
     await cluster.stop();
   }
-});
+}, 120_000);

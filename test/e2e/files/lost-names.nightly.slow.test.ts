@@ -10,7 +10,7 @@ const contentOf = (name: string) => `${name}\n`.repeat(1 + 97 * (names.indexOf(n
 let cluster: ProcessCluster;
 beforeAll(async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "2", CASK_WRITE_QUORUM: "2" });
-});
+}, 60_000);
 afterAll(() => cluster.stop());
 
 async function send(
@@ -61,4 +61,4 @@ test("files whose names all nodes lost are restored from the replicas of the nod
     for (const name of names) expect((await send(node, name)).text).toBe(contentOf(name));
     expect(await ask(node, "GET")).toEqual([expect.objectContaining({ found: 0, done: true })]);
   }
-});
+}, 120_000);

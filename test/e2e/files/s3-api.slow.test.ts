@@ -36,7 +36,7 @@ test("the parts of an upload may arrive through different nodes", async () => {
   const { ETag } = await complete(1);
   expect((await complete(2)).ETag).toBe(ETag); // a repeated request may reach another node
   expect(await read(0, "parts")).toBe(bodies.join(""));
-});
+}, 60_000);
 
 testRacingCreators(10);
 
@@ -48,4 +48,4 @@ test("a new bucket exists on every node, and a deleted one on none", async () =>
     await client(i + 2).send(new DeleteBucketCommand(another));
     expect(await codeOf(client(i).send(new ListObjectsV2Command(another)))).toBe("NoSuchBucket");
   }
-});
+}, 60_000);

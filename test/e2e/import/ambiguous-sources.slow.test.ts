@@ -6,6 +6,8 @@ import { type Answer, type Asked, failure, type HostedBucket, Provider } from ".
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { CASK, Server } from "../../support/takeover/server.ts";
 
+jest.setTimeout(120_000);
+
 const DATE = "<LastModified>2024-05-06T07:08:09.000Z</LastModified>";
 
 const folders = new TemporaryFolders();

@@ -1,5 +1,7 @@
 import { testFaultyListings, useCask } from "../../support/import/faulty-listings.ts";
 
+jest.setTimeout(120_000);
+
 useCask();
 
 testFaultyListings([1]);

@@ -18,6 +18,8 @@ import {
   useProvider,
 } from "../../support/import/provider-site.ts";
 
+jest.setTimeout(120_000);
+
 useProvider();
 
 describe("after a client has changed a bucket", () => {

@@ -23,6 +23,8 @@ import {
 import { keyOf } from "../../support/takeover/sample.ts";
 import { ROOT } from "../../support/takeover/server.ts";
 
+jest.setTimeout(120_000);
+
 useProvider();
 const publicPolicy = () => forEverybody(allow("GetObject", `${name}/*`));
 const withKeyOf = (account: string) => ({ url: provider.url, key: keyOf(account) });

@@ -18,6 +18,8 @@ import { until } from "../../support/processes/processes.ts";
 import { selfSigned, selfSignedFiles } from "../../support/self-signed.ts";
 import { CASK, ROOT, Server } from "../../support/takeover/server.ts";
 
+jest.setTimeout(120_000);
+
 const Bucket = "docs";
 const Body = randomBytes(3 * 2 ** 20);
 let home: string;

@@ -35,4 +35,4 @@ test("the files in env/ start three nodes that store and return a file", async (
   });
   await first.bucket("docs").put("a.txt", "from node0");
   expect(await (await third.bucket("docs").get("a.txt"))?.text()).toBe("from node0");
-});
+}, 60_000);

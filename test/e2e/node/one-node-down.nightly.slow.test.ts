@@ -23,7 +23,7 @@ test("the last node alive stays ready for blob downloads, but not for S3", async
   expect((await fetch(`${last.url}/readyz`)).status).toBe(200);
   expect((await fetch(`http://127.0.0.1:${s3Port}/minio/health/ready?port=main`)).status).toBe(200);
   expect(await (await fetch(`${last.url}/file/${key}/`)).text()).toBe("a blob");
-});
+}, 120_000);
 
 test("the last node alive stays ready for S3 if every write had to reach it", async () => {
   cluster = await ProcessCluster.prepare(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "3" });
@@ -37,7 +37,7 @@ test("the last node alive stays ready for S3 if every write had to reach it", as
   await until("both count as dead", async () => (await last.status()).members.every(({ state }) => state === "dead"));
   expect((await fetch(`http://127.0.0.1:${s3Port}/readyz`)).status).toBe(200);
   expect(await (await fetch(`http://127.0.0.1:${s3Port}/docs/a`)).text()).toBe("an object");
-});
+}, 120_000);
 
 test("cask wait ends only when a node that was down has its replicas", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" });
@@ -52,4 +52,4 @@ test("cask wait ends only when a node that was down has its replicas", async () 
   last.start();
   await runCask(last.url, "wait");
   expect(await last.json("/status/")).toMatchObject({ repair: { inventory: { keys: 50 } } });
-});
+}, 120_000);

@@ -17,4 +17,4 @@ test("the status names the UUID of a dead plain node, and says that it is awaite
   } finally {
     await cluster.stop();
   }
-});
+}, 90_000);

@@ -14,4 +14,4 @@ test("cask start reports a node that ends, and the others continue", async () =>
   expect((await fetch(`${nodes[0]?.url}/healthz`)).status).toBe(200);
   child.kill("SIGTERM");
   expect((await once(child, "exit"))[0]).toBe(0);
-});
+}, 120_000);

@@ -54,7 +54,7 @@ test("cask start runs a cluster, stores a sample, and ends all nodes on Ctrl-C",
   child.kill("SIGINT");
   expect((await once(child, "exit"))[0]).toBe(0);
   for (const { url } of nodes) await expect(fetch(`${url}/healthz`)).rejects.toThrow();
-});
+}, 120_000);
 
 test("a file is still there after the node that stored it has stopped, with the commands of the README", async () => {
   const { cwd, child, notes, nodes } = await start(["--nodes", "3"]);
@@ -69,7 +69,7 @@ test("a file is still there after the node that stored it has stopped, with the 
   await until("the end of the node is reported", async () => notes().includes("ended"));
   child.kill("SIGINT");
   await once(child, "exit");
-});
+}, 60_000);
 
 test("cask start says that a node has moved from a taken port, and its sample avoids the shell's proxy", async () => {
   const [taken] = await freePorts(3);
@@ -89,7 +89,7 @@ test("cask start says that a node has moved from a taken port, and its sample av
     child.kill("SIGINT");
     await once(child, "exit");
   }
-});
+}, 60_000);
 
 test("the nodes of cask start keep running if the disk has no room for the sample", async () => {
   const { child, notes, nodes } = await start(["--nodes", "2", "--sample"], { CASK_KEEP_FREE: "1000TB" });
@@ -100,7 +100,7 @@ test("the nodes of cask start keep running if the disk has no room for the sampl
     child.kill("SIGINT");
     await once(child, "exit");
   }
-});
+}, 60_000);
 
 class Probe extends Cask {
   override ownersOf(key: string) {

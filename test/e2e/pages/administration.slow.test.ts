@@ -54,7 +54,7 @@ if (!CHROMIUM) console.warn("skipped the tests of the administration forms: chro
     await page.getByText("Delete…").click();
     await press("Delete app");
     expect(await status("GET")).toBe(403);
-  });
+  }, 60_000);
 
   test("a scoped access key starts on its buckets, and can't manage access keys", async () => {
     await open("scoped", 390, "/");

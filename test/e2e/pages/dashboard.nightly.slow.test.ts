@@ -35,7 +35,7 @@ const PAGES = [
     expect(await accessibilityProblems(page)).toEqual([]);
     cluster.node(2).start();
     await untilHealthy(page, 40_000);
-  });
+  }, 60_000);
 
   beforeAll(async () => {
     const objects = [
@@ -48,29 +48,33 @@ const PAGES = [
     }
   });
 
-  test.each([390, 1280])("all pages are accessible and fit into %i pixels", async (width) => {
-    const options = { viewport: { width, height: 800 }, bypassCSP: true }; // for axe
-    const { page } = await openPage(browser, options);
-    const check = async (name: string) => {
-      for (const colorScheme of ["light", "dark"] as const) {
-        await page.emulateMedia({ colorScheme });
-        const rules = colorScheme === "dark" ? ["color-contrast"] : undefined; // all others depend on no color
-        expect([name, colorScheme, await accessibilityProblems(page, rules)]).toEqual([name, colorScheme, []]);
+  test.each([390, 1280])(
+    "all pages are accessible and fit into %i pixels",
+    async (width) => {
+      const options = { viewport: { width, height: 800 }, bypassCSP: true }; // for axe
+      const { page } = await openPage(browser, options);
+      const check = async (name: string) => {
+        for (const colorScheme of ["light", "dark"] as const) {
+          await page.emulateMedia({ colorScheme });
+          const rules = colorScheme === "dark" ? ["color-contrast"] : undefined; // all others depend on no color
+          expect([name, colorScheme, await accessibilityProblems(page, rules)]).toEqual([name, colorScheme, []]);
+        }
+        expect([name, await page.evaluate("document.documentElement.scrollWidth")]).toEqual([name, width]);
+      };
+      for (const path of PAGES) {
+        await page.goto(node.url + path);
+        for (const details of await page.locator("summary").all()) await details.press("Enter");
+        await check(path);
       }
-      expect([name, await page.evaluate("document.documentElement.scrollWidth")]).toEqual([name, width]);
-    };
-    for (const path of PAGES) {
-      await page.goto(node.url + path);
-      for (const details of await page.locator("summary").all()) await details.press("Enter");
-      await check(path);
-    }
-    await page.goto(node.url);
-    await page.getByText("Drain this node before").click();
-    await page.getByRole("button", { name: "Drain this node" }).click();
-    await check("the question for the secret");
-    await page.goto(`${node.url}/files/holiday/`);
-    await page.getByRole("link", { name: "notes & plans.txt", exact: true }).click();
-    await page.getByText("Pack the tent").waitFor();
-    await check("a preview");
-  });
+      await page.goto(node.url);
+      await page.getByText("Drain this node before").click();
+      await page.getByRole("button", { name: "Drain this node" }).click();
+      await check("the question for the secret");
+      await page.goto(`${node.url}/files/holiday/`);
+      await page.getByRole("link", { name: "notes & plans.txt", exact: true }).click();
+      await page.getByText("Pack the tent").waitFor();
+      await check("a preview");
+    },
+    90_000,
+  );
 });

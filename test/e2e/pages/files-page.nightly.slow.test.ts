@@ -26,5 +26,5 @@ useFilesPage();
     await page.getByRole("link", { name: "Next page" }).click();
     await menuOf(page, "999.txt").waitFor();
     expect(await page.locator("#files tbody tr").count()).toBe(MANY - 1_000);
-  });
+  }, 120_000);
 });

@@ -37,7 +37,7 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     cask = new Cask({ nodes: node.url, token: "secret-of-writer" });
     browser = await launchBrowser();
     ({ page, problems } = await openPage(browser, { extraHTTPHeaders: { authorization: "Bearer secret-of-writer" } }));
-  });
+  }, 60_000);
   afterEach(() => expect(problems.filter((problem) => !problem.startsWith("Failed to load resource"))).toEqual([]));
   afterAll(async () => {
     await browser?.close();
@@ -103,7 +103,7 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await button("Roll back").press("Enter");
     await see("Rolled back 3 objects.");
     expect(await textsIn("docs")).toEqual(after);
-  });
+  }, 60_000);
 
   it("shows versions, locks, rules and their space, and restores a version of a deleted file", async () => {
     const s3 = s3ClientFor(node.s3Url);
@@ -147,7 +147,7 @@ async function textsIn(bucket: string): Promise<Record<string, string | undefine
     await see("take 11 bytes in 2 versions");
     await see(/Overwritten and deleted objects take \d+ bytes/);
     await expectAccessible();
-  });
+  }, 60_000);
 
   it("shows visitors and readers no history, and lets them change nothing", async () => {
     const ask = (path: string, by?: string, init: RequestInit = {}) => {

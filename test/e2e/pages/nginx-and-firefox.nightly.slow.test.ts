@@ -65,7 +65,7 @@ function s3For(bucket: string) {
       await once(socket, "connect");
       return socket.destroy().destroyed;
     });
-  });
+  }, 90_000);
   afterAll(async () => {
     nginx?.kill("SIGTERM");
     await Promise.all([...nodes.map((node) => node.stop()), folders.removeAll()]);
@@ -86,14 +86,14 @@ function s3For(bucket: string) {
       await s3("PUT", "");
       await page.goto(`${url}/login/`);
       await logIn(page, "boss");
-    });
+    }, 90_000);
     afterAll(() => browser?.close());
 
     test("the dashboard is live", async () => {
       await page.goto(url);
       await page.getByText("Live", { exact: true }).waitFor();
       expect(await page.locator("#health").innerText()).toContain("3 of 3 nodes are alive");
-    });
+    }, 60_000);
 
     test("uploads, deletes, restores, moves and shares a text", async () => {
       const file = join(await folders.make(), "a.txt");
@@ -116,7 +116,7 @@ function s3For(bucket: string) {
       const link = await page.getByLabel("Link", { exact: true }).inputValue();
       expect(link.startsWith(url)).toBe(true);
       for (const node of nodes) expect(await (await fetch(link.replace(url, node.url))).text()).toBe("héllo");
-    });
+    }, 90_000);
 
     test("refuses an outdated form, and saves the present one", async () => {
       await page.goto(`${url}/files/${bucket}/?settings`);
@@ -129,7 +129,7 @@ function s3For(bucket: string) {
       await button("Save Tags").click();
       await see("Saved.");
       expect((await s3("GET", "?tagging")).body.match(/<Key>/g)).toHaveLength(2);
-    });
+    }, 60_000);
 
     test("shows the same secret if the form of a new key is sent again", async () => {
       await page.goto(`${url}/keys/`);
@@ -146,7 +146,7 @@ function s3For(bucket: string) {
       const secret = await page.locator("#secret").innerText();
       expect(first).toContain(secret);
       expect((await s3("PUT", "/b", "text", { name: bucket, secret })).status).toBe(200);
-    });
+    }, 60_000);
   });
 
   describe("in Firefox", () => {
@@ -161,14 +161,14 @@ function s3For(bucket: string) {
       await firefox.fill("[name=secret]", BOSS.secret);
       await firefox.click("#login button");
       await firefox.see("Log out");
-    });
+    }, 120_000);
     afterAll(() => firefox?.close());
 
     test("the dashboard is live", async () => {
       await firefox.goto(url);
       await firefox.see("Live");
       expect(await firefox.textOf("document.querySelector('#health').innerText")).toContain("3 of 3 nodes are alive");
-    });
+    }, 60_000);
 
     test("uploads, deletes, restores, moves and shares a text", async () => {
       const file = join(await folders.make(), "a.txt");
@@ -191,7 +191,7 @@ function s3For(bucket: string) {
       const link = await firefox.textOf("document.querySelector('dialog input').value");
       await firefox.goto(link.replace(url, nodes[1]!.url));
       await firefox.see("héllo");
-    });
+    }, 120_000);
 
     test("refuses an outdated form, and saves the present one", async () => {
       await firefox.goto(`${url}/files/firefox/?settings#tags`);
@@ -203,7 +203,7 @@ function s3For(bucket: string) {
       await firefox.click("#tags button");
       await firefox.see("Saved.");
       expect((await s3("GET", "?tagging")).body.match(/<Key>/g)).toHaveLength(2);
-    });
+    }, 60_000);
 
     test("shows the secret of a new key after a double click", async () => {
       await firefox.goto(`${url}/keys/`);
@@ -215,6 +215,6 @@ function s3For(bucket: string) {
       await firefox.see("Created the access key firefox.");
       const secret = await firefox.textOf("document.querySelector('#secret').innerText");
       expect((await s3("PUT", "/b", "text", { name: "firefox", secret })).status).toBe(200);
-    });
+    }, 60_000);
   });
 });

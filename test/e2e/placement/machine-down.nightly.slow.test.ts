@@ -48,4 +48,4 @@ test("refuses a named file whose replicas are all on one machine", async () => {
   const response = await fetch(`${cluster.node(0).url}/files/docs/a`, { method: "PUT", body: "a" });
   expect(response.status).toBe(503);
   expect(await response.text()).toEqual(expect.stringContaining("all in one zone"));
-});
+}, 120_000);

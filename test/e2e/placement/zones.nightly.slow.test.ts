@@ -8,7 +8,7 @@ beforeAll(async () => {
   cluster = await ProcessCluster.prepare(ZONES.length, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" });
   for (const [i, zone] of ZONES.entries()) cluster.node(i).start({ CASK_ZONE: zone });
   await cluster.untilMet();
-});
+}, 60_000);
 afterAll(() => cluster.stop());
 
 interface Copies {
@@ -36,4 +36,4 @@ test("each blob lies in three zones, and no download fails while a whole zone is
     const { status } = await fetchFile(cluster.node(3 + (i % 3)), key);
     expect(status).toBe(200);
   }
-});
+}, 120_000);

@@ -38,7 +38,7 @@ test("unrecognised files are not changed and cause no errors", async () => {
   const before = await scrubPasses(cluster.node(0));
   await until("a pass of the scrub has ended", async () => (await scrubPasses(cluster.node(0))) > before + 1, HEAL_MS);
   expect(await readFile(strange, "utf8")).toBe("mine");
-});
+}, 60_000);
 
 async function scrubPasses(node: NodeProcess): Promise<number> {
   return (await node.json<{ repair: { scrub: { passes: number } } }>("/status/")).repair.scrub.passes;

@@ -21,7 +21,7 @@ test("a blob with one replica, from the time when its node was alone, is not rep
   expect(answers).not.toContain(404);
   expect(answers).toContain(503);
   expect((await fetchFile(third, keyOfBytes(Buffer.from("never stored")))).status).toBe(503);
-});
+}, 60_000);
 
 test("with CASK_REPLICATION=2, uploads succeed with two replicas while one of three nodes is down", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "2" });
@@ -33,7 +33,7 @@ test("with CASK_REPLICATION=2, uploads succeed with two replicas while one of th
     expect(stored).toMatchObject({ status: 200, success: true, copies: 2 });
     for (const node of [first, second]) expect((await fetchFile(node, stored.key)).bytes.equals(bytes)).toBe(true);
   }
-});
+}, 60_000);
 
 // test/dht/blobs/ checks with a manual clock how long a silent node may delay them.
 test("with one node suspended, downloads and uploads go on", async () => {
@@ -50,7 +50,7 @@ test("with one node suspended, downloads and uploads go on", async () => {
     const result = await post(i % 2 ? first : second, Buffer.from(`with one node suspended ${i}`));
     expect(result).toMatchObject({ status: 200, success: true });
   }
-});
+}, 60_000);
 
 test("with two of three nodes silent, an unknown key is answered with 503, and with 404 when they are back", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "2" });
@@ -63,7 +63,7 @@ test("with two of three nodes silent, an unknown key is answered with 503, and w
   expect(await result.json()).toMatchObject({ error: { code: "DONT_KNOW" } });
   for (const node of [second, third]) node.signal("SIGCONT");
   await until("all nodes respond again", async () => (await fetchFile(first, key)).status === 404);
-});
+}, 60_000);
 
 test("a restarted node without neighbors is ready once it has rejoined its former members", async () => {
   cluster = await ProcessCluster.start(2, { CASK_REPLICATION: "2" });
@@ -77,7 +77,7 @@ test("a restarted node without neighbors is ready once it has rejoined its forme
     );
   while (!(await isReady()));
   expect(await post(first, Buffer.from("immediately after the restart"))).toMatchObject({ success: true, copies: 2 });
-});
+}, 60_000);
 
 test("a node that starts while its neighbors are down answers 503 for blobs it does not have", async () => {
   cluster = await ProcessCluster.prepare(2, { CASK_REPLICATION: "1" });
@@ -90,7 +90,7 @@ test("a node that starts while its neighbors are down answers 503 for blobs it d
   cluster.node(1).start();
   await cluster.untilMet();
   expect((await fetchWithoutStall(alone, key, cluster.nodes)).status).toBe(404);
-});
+}, 60_000);
 
 test("a restarted node keeps its UUID and all members it has ever met, so that one that is down still counts", async () => {
   cluster = await ProcessCluster.start(2, { CASK_REPLICATION: "1", CASK_UUID: "" });
@@ -104,7 +104,7 @@ test("a restarted node keeps its UUID and all members it has ever met, so that o
   expect(node.store).toEqual(before.store);
   expect(members.map(({ state }) => state)).toEqual(["dead"]);
   expect((await fetchFile(first, keyOfBytes(Buffer.from("never stored")))).status).toBe(503);
-});
+}, 60_000);
 
 test("an empty disk under a known UUID is detected, and its node answers 503 for blobs it does not have", async () => {
   cluster = await ProcessCluster.start(3, { CASK_REPLICATION: "2" });
@@ -129,4 +129,4 @@ test("an empty disk under a known UUID is detected, and its node answers 503 for
     30_000,
   );
   expect((await fetchWithoutStall(first, key, cluster.nodes)).status).toBe(404);
-});
+}, 60_000);

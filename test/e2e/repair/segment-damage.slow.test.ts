@@ -45,7 +45,7 @@ test("a damaged record is repaired within 10 s after a GET, and one with a damag
     });
     expect(await quarantined(second, other)).toBe(false);
   });
-});
+}, 60_000);
 
 test("a blob without an intact record is answered with a 5xx status and its key, while other blobs stay available", async () => {
   const key = await store(900);
@@ -67,7 +67,7 @@ test("a blob without an intact record is answered with a 5xx status and its key,
   expect(answer.status).toBeGreaterThanOrEqual(500);
   expect(await answer.text()).toContain(key);
   expect((await fetchFile(cluster.node(3), other)).status).toBe(200);
-});
+}, 90_000);
 
 test("a node that lost a segment while it was down reports the loss, and gets its replicas back", async () => {
   const keys = await Promise.all(Array.from({ length: 20 }, () => store(3_000)));
@@ -84,4 +84,4 @@ test("a node that lost a segment while it was down reports the loss, and gets it
   const whole = async () => (await Promise.all(keys.map((key) => holders(key)))).every((nodes) => nodes.length === 3);
   await until("all blobs have three replicas again", whole, HEAL_MS);
   await until("the node is rebuilt", async () => !(await incomplete()), HEAL_MS);
-});
+}, 120_000);

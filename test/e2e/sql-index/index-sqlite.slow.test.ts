@@ -67,7 +67,7 @@ test("the nodes of one machine write what they hold to a SQLite file, also after
       { bucket: "docs", name: "missed.txt", bytes: 16 },
     ]);
   });
-});
+}, 90_000);
 
 test("the queries in docs/sql-index.md give the right answers in SQLite", async () => {
   expect(await answersForExample(cluster, query)).toEqual(EXAMPLE_ANSWERS);

@@ -32,7 +32,7 @@ if (whyNoPostgres) console.warn(`skipped the tests of the index in PostgreSQL: $
     const pages = ["/status/", "/config/", "/log/", "/"].map(async (path) => (await fetch(node.url + path)).text());
     const shown = cluster.nodes.map(({ output }) => output).join("") + (await Promise.all(pages)).join("");
     expect(shown).not.toMatch(new RegExp(`${PASSWORD}|a-wrong-password`));
-  });
+  }, 60_000);
 
   test("gives the right answers to the queries in docs/sql-index.md", async () => {
     expect(await answersForExample(cluster, query)).toEqual(EXAMPLE_ANSWERS);

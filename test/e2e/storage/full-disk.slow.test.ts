@@ -43,6 +43,7 @@ testStartOnFullDisk("kill");
       }
     });
   },
+  60_000,
 );
 
 (reason ? test.skip : test)(
@@ -71,4 +72,5 @@ testStartOnFullDisk("kill");
       }
     });
   },
+  60_000,
 );

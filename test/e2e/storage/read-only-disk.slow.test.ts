@@ -67,4 +67,5 @@ afterAll(() => folders.removeAll());
       }
     });
   },
+  90_000,
 );

@@ -119,7 +119,7 @@ test("a node that is killed during a multipart upload leaves nothing visible, an
     await cluster.stop();
     await proxy.stop();
   }
-});
+}, 60_000);
 
 test("a second node on the prefix of another exits with a message that names the owner, and wrong settings with clear messages", async () => {
   const cluster = await ProcessCluster.prepare(3);
@@ -139,4 +139,4 @@ test("a second node on the prefix of another exits with a message that names the
   } finally {
     await cluster.stop();
   }
-});
+}, 60_000);

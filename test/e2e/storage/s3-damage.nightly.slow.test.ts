@@ -28,7 +28,7 @@ beforeAll(async () => {
   }
   cluster.node(2).start();
   await cluster.untilMet();
-});
+}, 60_000);
 afterAll(async () => {
   await cluster.stop();
   await server.stop();
@@ -79,4 +79,4 @@ test("unrecognised objects are counted, not changed, and cause no errors", async
   await until("a pass of the scrub has ended", async () => (await told()).repair.scrub.passes > before + 1, HEAL_MS);
   expect((await told()).s3.foreign_objects).toBe(strange.length);
   for (const name of strange) expect((await server.place(name).read())?.toString()).toBe("mine");
-});
+}, 90_000);

@@ -29,7 +29,7 @@ const ROOTS = (["one", "ecdsa"] as const).map((name) => selfSignedFiles(name).ce
     homeWithRoot = await folders.make();
     mkdirSync(join(homeWithRoot, ".postgresql"));
     copyFileSync(selfSignedFiles("ecdsa").cert, join(homeWithRoot, ".postgresql/root.crt"));
-  });
+  }, 60_000);
   afterAll(async () => {
     await postgres?.remove();
     await folders.removeAll();
@@ -65,17 +65,21 @@ const ROOTS = (["one", "ecdsa"] as const).map((name) => selfSignedFiles(name).ce
     ["optional TLS", "host", selfSigned("one")],
     ["only TLS, and a certificate for another host", "hostssl", selfSigned("ecdsa")],
     ["TLS that it does not admit", "hostnossl", selfSigned("one")],
-  ] as const)("gives the same session as psql on a server with %s", async (_server, admits, tls) => {
-    await postgres.restartWith(admits, tls);
-    const outcomes = new Set<boolean>();
-    for (const { address, env: given } of cases()) {
-      const env = { HOME: emptyHome, ...given };
-      const session = psql(address, SESSION, env);
-      expect({ address, given, session: await sessionOfCask(address, env) }).toEqual({ address, given, session });
-      outcomes.add(session === null);
-    }
-    expect(outcomes.size).toBe(2);
-  });
+  ] as const)(
+    "gives the same session as psql on a server with %s",
+    async (_server, admits, tls) => {
+      await postgres.restartWith(admits, tls);
+      const outcomes = new Set<boolean>();
+      for (const { address, env: given } of cases()) {
+        const env = { HOME: emptyHome, ...given };
+        const session = psql(address, SESSION, env);
+        expect({ address, given, session: await sessionOfCask(address, env) }).toEqual({ address, given, session });
+        outcomes.add(session === null);
+      }
+      expect(outcomes.size).toBe(2);
+    },
+    60_000,
+  );
 
   test("verifies the server if it names a certificate without a mode, or has ssl=true beside verify-full", async () => {
     await postgres.restartWith("host", selfSigned("one"));
@@ -90,7 +94,7 @@ const ROOTS = (["one", "ecdsa"] as const).map((name) => selfSignedFiles(name).ce
       await expect(openDatabase(`${postgres.url}?${query}`, env)).rejects.toThrow("certificate");
     }
     expect(await sessionOfCask(`${postgres.url}?sslrootcert=${ROOTS[0]}`, {})).toBe("postgres true cask");
-  });
+  }, 60_000);
 
   test("is verified with the node's authorities in the thread that connects", async () => {
     await postgres.restartWith("hostssl", selfSigned("one"));
@@ -101,5 +105,5 @@ const ROOTS = (["one", "ecdsa"] as const).map((name) => selfSignedFiles(name).ce
     };
     await expect(listNodes("other")).rejects.toThrow("certificate");
     await expect(listNodes("one")).resolves.toHaveLength(0);
-  });
+  }, 60_000);
 });

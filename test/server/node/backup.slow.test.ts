@@ -176,7 +176,7 @@ test("restores all files, settings and blobs into a new cluster", async () => {
   expect(await stateOf(fresh)).toEqual(before);
   expect(await (await fresh.cask.fetch(key))?.text()).toBe("stored by its hash");
   expect(await bringBack(fresh)).toMatchObject({ restored: 0, unchanged: 9 });
-});
+}, 60_000);
 
 test("saves to a bucket of another cluster, and removes old snapshots there", async () => {
   const clock = new SystemClock();
@@ -482,7 +482,7 @@ test("a backup waits for a removal of old snapshots", async () => {
     return started;
   });
   expect(await saving).toMatchObject({ problems: [] });
-});
+}, 60_000);
 
 test("restores one bucket, and no other whose name begins like it", async () => {
   const cluster = await newNode();

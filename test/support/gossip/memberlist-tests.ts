@@ -51,7 +51,7 @@ export function describeWithMemberlist({ kind, profile, killsNodes }: Pairing): 
       await until("the cask node has joined", async () => (await ours.status()).node.joined);
       const address = (await ours.status()).gossip?.address as string;
       go = [first, await peer("go-2", { join: address })];
-    });
+    }, 30_000);
     afterAll(async () => {
       await Promise.all(go.map((peer) => peer.kill()));
       await cluster.stop();
@@ -94,7 +94,7 @@ export function describeWithMemberlist({ kind, profile, killsNodes }: Pairing): 
         await until("the Go node sees the cask node", async () => (await peer.stateOf("node0")) === "alive");
       expect(ours.output).not.toMatch(/go-2 .* is dead/);
       for (const peer of go) expect(peer.saw("leave", "node0")).toBe(false);
-    });
+    }, 120_000);
 
     const look = async () => {
       const { gossip, members } = await ours.status();
@@ -159,7 +159,7 @@ export function describeWithMemberlist({ kind, profile, killsNodes }: Pairing): 
           ...flags,
         });
         await until("it is alive again", stateIs("go-2", "alive"));
-      });
+      }, 40_000);
 
     test("a Go node that leaves is shown as left", async () => {
       go[1].command("leave");
@@ -174,7 +174,7 @@ export function describeWithMemberlist({ kind, profile, killsNodes }: Pairing): 
         await until("the Go node sees it as dead", async () => (await go[0].stateOf("node0")) === "dead", 30_000);
         ours.start(again);
         await until("the cask node is alive again", async () => (await go[0].stateOf("node0")) === "alive");
-      });
+      }, 80_000);
 
     test("a cask node that is stopped is shown as left", async () => {
       expect(await ours.stop()).toBe(0);

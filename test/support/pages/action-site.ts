@@ -16,19 +16,23 @@ export async function publishAndDelete(key: string): Promise<void> {
 }
 
 export function testResetConnections(...counts: number[]): void {
-  test.each(counts)("deletes and restores %i objects although all connections are reset", async (count) => {
-    await site.put(...Array.from({ length: count }, (_, i) => `f/${i}`));
-    await site.open();
-    site.proxy.resetAllAfter(count / 2);
-    await remove("f/");
-    await site.see(`Deleted ${count} objects.`);
-    expect(await site.keys()).toEqual([]);
-    site.proxy.resetAllAfter(count / 2);
-    await site.button("Undo").click();
-    await site.see(`Restored ${count} objects.`);
-    expect(await site.keys()).toHaveLength(count);
-    expect(site.proxy.lostCount).toBe(2);
-  });
+  test.each(counts)(
+    "deletes and restores %i objects although all connections are reset",
+    async (count) => {
+      await site.put(...Array.from({ length: count }, (_, i) => `f/${i}`));
+      await site.open();
+      site.proxy.resetAllAfter(count / 2);
+      await remove("f/");
+      await site.see(`Deleted ${count} objects.`);
+      expect(await site.keys()).toEqual([]);
+      site.proxy.resetAllAfter(count / 2);
+      await site.button("Undo").click();
+      await site.see(`Restored ${count} objects.`);
+      expect(await site.keys()).toHaveLength(count);
+      expect(site.proxy.lostCount).toBe(2);
+    },
+    60_000,
+  );
 }
 
 export function testUndoOfOwnDeletion(...rows: ("f/" | "a")[]): void {

@@ -114,7 +114,7 @@ export function describeBucketSettings(user: string, width: number): void {
         await press("Delete policy");
         expect(await stored(`${bucket}?policy`)).toContain(text);
       }
-    });
+    }, 60_000);
 
     test("locks and deletes versions, and is asked first", async () => {
       await open(user, width, `/files/${bucket}/?settings`);
@@ -144,6 +144,6 @@ export function describeBucketSettings(user: string, width: number): void {
       await expectUsable();
       await press("Save retention");
       expect(await stored(`${bucket}/${name}?retention`)).toContain("2999-01-02T03:04:00");
-    });
+    }, 60_000);
   });
 }

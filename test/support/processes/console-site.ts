@@ -39,7 +39,7 @@ export class ConsoleSite {
       ({ page: this.page, problems: this.problems } = await openPage(this.browser));
       await this.page.goto(`${this.proxy.url}/files/`);
       await logIn(this.page, "boss");
-    });
+    }, 60_000);
     beforeEach(async () => {
       this.proxy.heal();
       this.bucket = `bucket-${++this.bucketCount}`;

@@ -35,7 +35,7 @@ export function useIndexedCluster(): void {
   beforeAll(async () => {
     postgres = await PostgresServer.start({ language: "en-US" });
     cluster = await ProcessCluster.start(3, { CASK_INDEX: postgres.url, CASK_WRITE_QUORUM: "2" });
-  });
+  }, 60_000);
   afterAll(async () => {
     await cluster?.stop();
     await postgres?.remove();

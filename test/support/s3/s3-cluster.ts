@@ -25,7 +25,7 @@ export function useS3Cluster(): void {
     await cluster.untilComplete();
     clients = ports.map((port) => s3ClientFor(`http://127.0.0.1:${port}`, { maxAttempts: 3 }));
     await client(0).send(new CreateBucketCommand({ Bucket }));
-  });
+  }, 60_000);
   afterAll(async () => {
     for (const each of clients) each.destroy();
     await cluster.stop();
@@ -54,7 +54,7 @@ export function testReadsAfterWrites(roundCount: number): void {
       const { Contents = [] } = await client(i).send(new ListObjectsV2Command({ Bucket, Prefix: Key }));
       expect(Contents).toEqual([]);
     }
-  });
+  }, 60_000);
 }
 
 export function testRacingCreators(roundCount: number): void {

@@ -33,7 +33,7 @@ export function testCutsInFiles(seeds: readonly number[]): void {
       ];
       expect([...endedIn]).toEqual(expect.arrayContaining(calls));
     }
-  });
+  }, 120_000);
 }
 
 export function testCutsInPooledUploads(seeds: readonly number[]): void {
@@ -54,5 +54,5 @@ export function testCutsInPooledUploads(seeds: readonly number[]): void {
       found += (await crashAtRandomCalls(seed, pieceFiles(defect))).faults.length;
     }
     expect(found).toBeGreaterThan(0);
-  });
+  }, 60_000);
 }

@@ -46,5 +46,5 @@ export function testCutsInTiers(seeds: readonly number[]): void {
       const calls = ["write segments", "datasync segments", "open segments", "read segments"];
       expect([...endedIn]).toEqual(expect.arrayContaining(calls));
     }
-  });
+  }, 120_000);
 }

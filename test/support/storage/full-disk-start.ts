@@ -55,5 +55,6 @@ export function testStartOnFullDisk(...ends: ("kill" | "stop")[]): void {
         }
       });
     },
+    60_000,
   );
 }

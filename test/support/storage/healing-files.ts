@@ -18,7 +18,7 @@ export function useClusterWithFiles(): void {
       CASK_RECONCILE_INTERVAL: "2",
       CASK_SCRUB_RATE: "200MB",
     });
-  });
+  }, 60_000);
   afterAll(() => cluster.stop());
 }
 

@@ -22,7 +22,7 @@ export function useClusterWithSegments(): void {
       CASK_RECONCILE_INTERVAL: "2",
       CASK_SCRUB_RATE: "200MB",
     });
-  });
+  }, 60_000);
   afterAll(() => cluster.stop());
 }
 
@@ -66,5 +66,6 @@ export function testScrubOfRecords(damagedCount: number): void {
       }, HEAL_MS);
       for (const { key, nodes } of damaged) for (const node of nodes) expect(await quarantined(node, key)).toBe(true);
     },
+    120_000,
   );
 }

@@ -9,7 +9,7 @@ beforeAll(async () => {
   nodes = await startNodes(3, { CASK_REPLICATION: "2" });
   await untilComplete(nodes);
   [shown, other] = nodes as [StartedNode, StartedNode];
-});
+}, 60_000);
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));
 
 async function statusOf({ url }: StartedNode): Promise<Status> {

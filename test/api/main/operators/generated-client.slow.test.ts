@@ -39,4 +39,5 @@ afterAll(() => folders.removeAll());
       await node.stop();
     }
   },
+  120_000,
 );
