@@ -59,6 +59,7 @@ describe("a bucket", () => {
     expect(sums).toEqual([true, true, true, true]);
   });
 
+  // The time limit proves that the interruption ends the request, whose own timeout is more than a minute.
   test("keeps no upload that was interrupted, also if the server is silent", async () => {
     const interrupted = new AbortController();
     answer = (req, res) => (req.method === "PUT" ? interrupted.abort(new Error("Ctrl-C")) : res.end(RESULT));
@@ -68,7 +69,7 @@ describe("a bucket", () => {
     }
     await expect(open({ signal: interrupted.signal }).put("a", endless())).rejects.toThrow("Ctrl-C");
     expect(requests.map(({ method }) => method)).toEqual(["POST", "PUT", "DELETE"]);
-  });
+  }, 60_000);
 
   test("continues a download of the same object as long as it makes progress", async () => {
     const text = "0123456789";

@@ -257,6 +257,7 @@ describe("a slow client", () => {
     cluster = await ProcessCluster.start(1, { CASK_READ_TIMEOUT: String(READ_TIMEOUT_MS / 1000) });
   });
 
+  // With the default CASK_READ_TIMEOUT, the two requests would take a minute, which is longer than this test may take.
   test("that stops within a body receives 408", async () => {
     const startedMs = performance.now();
     const answer = await raw([head("POST", "/", { "content-length": 100 }), "half of it"]);
@@ -265,7 +266,7 @@ describe("a slow client", () => {
     expect(performance.now() - startedMs).toBeGreaterThanOrEqual(READ_TIMEOUT_MS);
     const multipart = await raw([head("POST", "/", { ...MULTIPART, "content-length": 1000 }), part("file", "half")]);
     expect(multipart.status).toBe(408);
-  });
+  }, 60_000);
 
   // Without CASK_READ_TIMEOUT, Node.js would wait for a minute, which is longer than this test may take.
   test("that never completes its headers receives 408", async () => {

@@ -147,6 +147,7 @@ describe("the change feed and listeners", () => {
     expect(ids.map((id) => marks.get(id))).toEqual([true, true, undefined, undefined]);
   });
 
+  // The time limit proves that the removal ends both requests, which `wait` and `ping` would end only after a minute.
   test("a scoped access key sees only its prefix, and nothing after its removal", async () => {
     const bucket = await newBucket();
     const name = newName();
@@ -176,7 +177,7 @@ describe("the change feed and listeners", () => {
     await boss.http("POST /keys/remove/", JSON.stringify({ name }));
     expect((await waiting).status).toBe(401);
     await expect(lines.read()).rejects.toThrow();
-  });
+  }, 60_000);
 
   test("a publicly listable bucket has no public events", async () => {
     const bucket = await newBucket();

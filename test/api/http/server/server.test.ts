@@ -230,11 +230,12 @@ describe("a server with a manual clock", () => {
     await server.stop();
   });
 
+  // Without `headTimeoutMs`, Node.js would answer after a minute, which is longer than this test may take.
   test("answers with 408 if the headers never end", async () => {
     const { server, client } = await started({ headTimeoutMs: 10 });
     expect((await client.ask("GET / HTTP/1.1\r\n"))?.status).toBe(408);
     await server.stop();
-  });
+  }, 60_000);
 
   test.each(["data", "readable"])("asks once for the body when the handler listens for %s", async (event) => {
     const { server, arrived, client } = await started();

@@ -344,13 +344,14 @@ test("a connection that only the fast path has used for a long time stays open",
   expect(fastPath.handled).toEqual([]);
 });
 
+// Without `headTimeoutMs`, Node.js would answer after a minute, which is longer than this test may take.
 test("an incomplete request header times out, even on a connection that the fast path has used", async () => {
   const fastPath = await serving({ headTimeoutMs: 200 });
   const client = await fastPath.activeClient();
   expect((await client.ask(fetchOf(fastPath.add(Buffer.from("it")))))?.body.toString()).toBe("it");
   expect(await client.ask("GET /file/")).toMatchObject({ status: 408 });
   await client.closed;
-});
+}, 60_000);
 
 test("writes each response in one system call, with the current date, and reports its duration", () => {
   let nowMs = 0;

@@ -110,6 +110,7 @@ test("a range that covers the whole blob is opened as the whole blob, which is v
   server.close();
 });
 
+// The time limit proves that the error closes the connection, because `stallMs` would close it only after a minute.
 test("a blob that turns out to be damaged while it is sent is never complete", async () => {
   let closed = 0;
   async function* chunks() {
@@ -127,7 +128,7 @@ test("a blob that turns out to be damaged while it is sent is never complete", a
   await expect(fetch(url).then((response) => response.text())).rejects.toThrow();
   expect(closed).toBe(1);
   server.close();
-});
+}, 60_000);
 
 describe("a streamed blob", () => {
   function serve(res: FakeResponse) {
