@@ -3,7 +3,15 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { BACKUP_PASSWORD, observe, startImportSource } from "../support/compatibility/released-data.ts";
+import {
+  BACKUP_PASSWORD,
+  BLOB_STORED_AGAIN,
+  COLLECTED_BLOB,
+  getBlob,
+  observe,
+  STANDALONE_BLOB,
+  startImportSource,
+} from "../support/compatibility/released-data.ts";
 import {
   dataOf,
   folders,
@@ -61,6 +69,31 @@ test("the drive of 0.9.0 keeps its private heir, its deleted bucket and the prog
   expect((await server.send("GET /former?policy")).body).toContain('"Deny"');
   await server.stop();
   expect(JSON.parse(readState(drive, "scrub.json")).passes).toBeGreaterThanOrEqual(passes);
+});
+
+describe("after a clean-up by 0.11.0, the collected blob is absent but not lost, and the others are served", () => {
+  const { drive, backup, env } = dataOf("0.11.0");
+
+  async function expectCleanedUp(server: Server): Promise<void> {
+    expect((await getBlob(server, COLLECTED_BLOB)).status).toBe(404);
+    for (const content of [STANDALONE_BLOB, BLOB_STORED_AGAIN]) {
+      expect(await (await getBlob(server, content)).text()).toBe(content);
+    }
+    expect((await server.cask("lost")).stdout).not.toContain("sha1:");
+  }
+
+  test("on its drive, also when the backup continues", async () => {
+    const server = await Server.start(CASK, await unpacked(drive), env);
+    await expectCleanedUp(server);
+    await server.cask("backup", await unpacked(backup));
+    await expectCleanedUp(server);
+  });
+
+  test("on a server that is restored from its backup", async () => {
+    const server = await Server.start(CASK, await folders.make(), env);
+    await server.cask("restore", await unpacked(backup), "--keys");
+    await expectCleanedUp(server);
+  });
 });
 
 testContinuedBackup("encrypted");

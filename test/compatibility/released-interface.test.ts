@@ -7,8 +7,8 @@ import { readFileSync } from "node:fs";
 import type { PublicInterface } from "../support/compatibility/public-interface.ts";
 import { fixtureOf, LAST_RELEASE } from "../support/compatibility/releases.ts";
 
-/** Empty this list when the next release is recorded. */
-const WITHDRAWN = ["cask verify --recover", "POST /verify/"];
+/** Entries of `interface.json`, such as "POST /verify/". Empty this list when the next release is recorded. */
+const WITHDRAWN: string[] = [];
 
 let current: PublicInterface;
 
@@ -26,6 +26,7 @@ describe(`release ${LAST_RELEASE}`, () => {
   });
 });
 
-test.each(WITHDRAWN)("the changelog names the withdrawn %s", (entry) => {
-  expect(readFileSync("CHANGELOG.md", "utf8")).toContain(`\`${entry}\``);
+test("the changelog names each withdrawn entry", () => {
+  const changelog = readFileSync("CHANGELOG.md", "utf8");
+  expect(WITHDRAWN.filter((entry) => !changelog.includes(`\`${entry}\``))).toEqual([]);
 });

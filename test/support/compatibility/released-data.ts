@@ -23,6 +23,10 @@ export interface ReleasedData {
 /** Stored by its hash. From 0.7.0 on. */
 export const STANDALONE_BLOB = "a blob without an object";
 
+/** `cask gc` has deleted both, between the two snapshots of `backup`. From 0.11.0 on. */
+export const COLLECTED_BLOB = "a blob that a clean-up has deleted";
+export const BLOB_STORED_AGAIN = "a blob that was stored again after a clean-up";
+
 export const BACKUP_PASSWORD = "the password of a released backup";
 
 /** Starts the source of the bucket `imported`, which the drive has from 0.8.0 on. It gets another port each time. */
@@ -45,8 +49,11 @@ export async function observe(server: Server): Promise<Record<string, unknown>> 
   for (const line of ["GET /native/small", "GET /docs/SHA1"]) {
     observed[`scoped ${line}`] = (await server.send(line, "", {}, keyOf("scoped"))).status;
   }
-  const headers = { authorization: `Bearer ${ROOT.secret}` };
-  const blob = await fetch(`${server.consoleUrl}/file/sha1:${hash("sha1", STANDALONE_BLOB)}/`, { headers });
-  observed["standalone blob"] = await blob.text();
+  observed["standalone blob"] = await (await getBlob(server, STANDALONE_BLOB)).text();
   return JSON.parse(JSON.stringify(observed));
+}
+
+export function getBlob(server: Server, content: string): Promise<Response> {
+  const headers = { authorization: `Bearer ${ROOT.secret}` };
+  return fetch(`${server.consoleUrl}/file/sha1:${hash("sha1", content)}/`, { headers });
 }

@@ -11,6 +11,7 @@ const COMMITS = {
   "0.8.0": "250725c7",
   "0.9.0": "a26cc5aa",
   "0.10.0": "bd0a00bb",
+  "0.11.0": "429c0922",
 } as const;
 
 type Release = keyof typeof COMMITS;
