@@ -1,5 +1,6 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { KIB, MIB } from "../../../src/core/limits.ts";
+import { reserveFor } from "../../../src/core/space-policy.ts";
 import type { DiskBackend } from "../../../src/dht/storage/disk/disk-backend.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { SimDisk } from "../../support/sim/sim-disk.ts";
@@ -96,11 +97,15 @@ describe("compaction", () => {
     expect((await backend.space()).reclaimableBytes).toBe(0);
   });
 
-  test("does not copy nine bytes to free one", async () => {
+  test("does not copy nine bytes to free one while repair and uploads have room", async () => {
     const { disk, backend } = await filled();
     await deleteEvery(10, backend);
-    leave(disk, MIB);
+    leave(disk, 2 * MIB);
+    const volume = { totalBytes: Number((await backend.space()).totalBytes), keepFreeBytes: 0 };
+    expect(reserveFor("repair", volume)).toBeLessThan(2 * MIB);
+    expect(reserveFor("history", volume)).toBeGreaterThan(2 * MIB);
     expect(await compactAll(backend)).toBe(0);
+    expect((await backend.space()).soonFreeBytes).toBe(0);
   });
 
   test("moves tiny blobs only once", async () => {
@@ -109,6 +114,69 @@ describe("compaction", () => {
     await deleteEvery(3, backend, tiny);
     leave(disk, MIB);
     expect(await compactAll(backend)).toBe(1);
+  });
+});
+
+describe("compaction on a full disk", () => {
+  const MANY = Array.from({ length: 200 }, (_, i) => bytesOf(BLOB_BYTES, i + 1));
+  const DAY_MS = 86_400_000;
+  const reclaimable = async (backend: DiskBackend) => (await backend.space()).reclaimableBytes;
+
+  test.each([
+    { nth: 10, maxSegmentBytes: 256 * KIB },
+    { nth: 10, maxSegmentBytes: 4 * MIB },
+    { nth: 100, maxSegmentBytes: MIB },
+    { nth: 100, maxSegmentBytes: 4 * MIB },
+  ])("frees every $nth th blob, in segments of $maxSegmentBytes bytes", async ({ nth, maxSegmentBytes }) => {
+    const { disk, backend } = await filled({ maxSegmentBytes, keepFreeBytes: 8 * MIB }, MANY);
+    const kept = await deleteEvery(nth, backend, MANY);
+    leave(disk, MIB);
+    await compactAll(backend);
+    expect(await reclaimable(backend)).toBe(0);
+    await expectExactly(backend, kept);
+    await expectExactly(await open(disk.crash(random)), kept);
+  });
+
+  test("announces what it is sure to free, so that no history gives way for it", async () => {
+    const { disk, backend } = await filled();
+    await deleteEvery(10, backend);
+    leave(disk, MIB);
+    expect((await backend.space()).soonFreeBytes).toBe(4 * (BLOB_BYTES + 48));
+  });
+
+  test("stops when the disk has room again", async () => {
+    const { disk, backend } = await filled({ maxSegmentBytes: 256 * KIB }, MANY);
+    await deleteEvery(20, backend, MANY);
+    leave(disk, MIB);
+    expect((await backend.compact(new AbortController().signal)).segment).not.toBeNull();
+    disk.freeBytes = 16 * MIB;
+    expect(await compactAll(backend)).toBe(0);
+    expect(await reclaimable(backend)).toBeGreaterThan(0);
+  });
+
+  test("rewrites all data only once a day for single blobs, but at any time for a twentieth of it", async () => {
+    const { disk, backend } = await filled({ maxSegmentBytes: 4 * MIB, keepFreeBytes: 8 * MIB }, MANY);
+    leave(disk, 6 * MIB);
+    let kept: Buffer[] = MANY;
+    const deleteAndCompact = async (nth: number) => {
+      kept = await deleteEvery(nth, backend, kept);
+      return compactAll(backend);
+    };
+    expect(await deleteAndCompact(MANY.length)).toBe(1);
+    expect(await deleteAndCompact(MANY.length)).toBe(0);
+    jest.spyOn(backend["options"].clock, "nowMs").mockReturnValue(backend["options"].clock.nowMs() + DAY_MS);
+    expect(await compactAll(backend)).toBe(1);
+    expect(await deleteAndCompact(MANY.length)).toBe(0);
+    expect(await deleteAndCompact(20)).toBe(1);
+    expect(await reclaimable(backend)).toBe(0);
+  });
+
+  test("leaves tiny blobs alone if moving them takes more space than it frees", async () => {
+    const tiny = Array.from({ length: 400 }, (_, i) => bytesOf(40, i + 1));
+    const { disk, backend } = await filled({}, tiny);
+    await deleteEvery(10, backend, tiny);
+    leave(disk, MIB);
+    expect(await compactAll(backend)).toBe(0);
   });
 });
 

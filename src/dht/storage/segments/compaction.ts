@@ -28,6 +28,12 @@ const USED_MIN_SHARE = 0.5;
  */
 const DELETED_MIN_SHARE = 1 / 8;
 
+/** On a full volume, each freed byte pays for so many copied ones. Further copies come out of the allowance. */
+const COPIED_PER_FREED = 32;
+
+/** The allowance is the size of all segments, and takes this long to refill. */
+const ALLOWANCE_REFILL_MS = 86_400_000;
+
 export interface CompactionOptions {
   readonly segments: Segments;
   readonly mutex: KeyedMutex;
@@ -43,6 +49,8 @@ export interface Compacted {
   /** Corrupt replicas. They stay in place, and so does their segment. */
   readonly corrupt: readonly Key[];
 }
+
+type SegmentTest = (segment: SegmentFile) => boolean;
 
 type Moved = readonly [Key, RecordLocation];
 
@@ -66,6 +74,10 @@ export class Compaction {
    */
   private readonly interrupted = new Set<number>();
   private readonly steps = new KeyedMutex();
+  /** See `isFull`. As of the last step. */
+  private wasFull = false;
+  /** The part of the allowance that is used up, as of the last step. */
+  private spent = { bytes: 0, atMs: 0 };
 
   constructor(options: CompactionOptions) {
     this.options = options;
@@ -81,13 +93,15 @@ export class Compaction {
     return this.unerased.size + truncatingCount + Number(hasUnread);
   }
 
-  /** The deleted data that the next steps free because the volume has no room for garbage. */
+  /** The deleted data that the next steps free because the volume is short of space, without the allowance. */
   soonFreeBytes(volume: VolumeSpace): number {
     const { segments } = this.options;
     if (segments.hasUnread || !isUnderPressure(volume)) return 0;
+    const isFull = this.isFull(volume);
     return segments.set
       .all()
-      .filter((segment) => hasMuchDeleted(segment) && this.canProceed(segment, volume))
+      .filter((segment) => hasMuchDeleted(segment) || (isFull && this.unpaidBytes(segment) === 0))
+      .filter((segment) => this.canProceed(segment, volume))
       .reduce((sum, segment) => sum + segment.deletedBytes, 0);
   }
 
@@ -102,20 +116,29 @@ export class Compaction {
     // A file that keeps failing must not hold up the other segments. Its error is reported once they are done.
     if (segments.truncatingCount > 0) await segments.finishTruncations().catch(() => undefined);
     const volume = await this.options.volume();
+    this.wasFull = this.isFull(volume);
+    const allowanceBytes = this.refillAllowance();
+    const isWorthwhile = (each: SegmentFile) =>
+      this.isCheap(each, volume) || (this.wasFull && this.unpaidBytes(each) <= allowanceBytes);
     const segment = segments.hasUnread
       ? undefined
-      : (this.emptiest(volume) ?? (await this.sealedLast(volume)) ?? (await this.nextToErase(volume)));
+      : (this.emptiest(isWorthwhile, volume) ??
+        (await this.sealedLast(isWorthwhile)) ??
+        (await this.nextToErase(volume)));
     if (!segment) {
       if (segments.truncatingCount > 0) await segments.finishTruncations();
       return { segment: null, corrupt: [] };
     }
     this.postponed.delete(segment.id);
+    const isExempt = this.isCheap(segment, volume) || this.unerased.has(segment.id);
+    const unpaidBytes = isExempt ? 0 : this.unpaidBytes(segment);
     // Each move also writes a deletion record, which is never larger than the moved one.
     const fitsWhole = 2 * this.needed(segment) <= roomIn(volume);
     if (fitsWhole && this.interrupted.has(segment.id)) await segments.readRecords(segment, () => undefined);
     this.interrupted.add(segment.id);
     const corrupt = await (fitsWhole ? this.emptyWhileReading(segment, signal) : this.emptyFromEnd(segment, signal));
     this.interrupted.delete(segment.id);
+    if (!this.postponed.has(segment.id)) this.spent.bytes += unpaidBytes;
     if (!segments.set.exists(segment.id)) this.unerased.delete(segment.id);
     else if (!this.postponed.has(segment.id)) this.stuck.set(segment.id, this.needed(segment));
     return { segment: segment.id, corrupt };
@@ -225,21 +248,21 @@ export class Compaction {
     return remaining.splice(lastKept + 1);
   }
 
-  private emptiest(volume: VolumeSpace | null): SegmentFile | undefined {
+  private emptiest(isWorthwhile: SegmentTest, volume: VolumeSpace | null): SegmentFile | undefined {
     const { segments } = this.options;
     // The last segment may still be written to.
     return segments.set
       .all()
       .slice(0, -1)
-      .filter((segment) => this.isWorthwhile(segment, volume) && this.canProceed(segment, volume))
+      .filter((segment) => isWorthwhile(segment) && this.canProceed(segment, volume))
       .sort((a, b) => this.share(a) - this.share(b))[0];
   }
 
   /** On a small disk, the last segment may be the only one. */
-  private async sealedLast(volume: VolumeSpace | null): Promise<SegmentFile | undefined> {
+  private async sealedLast(isWorthwhile: SegmentTest): Promise<SegmentFile | undefined> {
     const { segments } = this.options;
     const last = segments.set.all().at(-1);
-    if (!last || last.isMissing || !this.isWorthwhile(last, volume)) return undefined;
+    if (!last || last.isMissing || !isWorthwhile(last)) return undefined;
     const unusedBytes = last.endBytes - SEGMENT_HEADER_BYTES - this.needed(last);
     return unusedBytes > 0 && (await segments.sealLast(unusedBytes)) ? last : undefined;
   }
@@ -255,8 +278,35 @@ export class Compaction {
     return !mustSeal || (await segments.sealLast(Number.POSITIVE_INFINITY)) ? next : undefined;
   }
 
-  private isWorthwhile(segment: SegmentFile, volume: VolumeSpace | null): boolean {
+  private isCheap(segment: SegmentFile, volume: VolumeSpace | null): boolean {
     return this.share(segment) < USED_MIN_SHARE || (isUnderPressure(volume) && hasMuchDeleted(segment));
+  }
+
+  /**
+   * Whether the volume needs all deleted data freed: from when repair stops, shortly before uploads do, until history
+   * has room again. It begins below the limit of history, at which a volume may stay for ever.
+   */
+  private isFull(volume: VolumeSpace | null): boolean {
+    return volume !== null && roomFor(this.wasFull ? "history" : "repair", volume) < 0;
+  }
+
+  /** What a compaction copies beyond COPIED_PER_FREED. Infinity if it frees nothing. */
+  private unpaidBytes(segment: SegmentFile): number {
+    // Each move also writes a deletion record.
+    const copiedBytes = this.needed(segment) + segment.liveCount * RECORD_HEADER_BYTES;
+    const freedBytes = segment.endBytes - SEGMENT_HEADER_BYTES - copiedBytes;
+    if (!segment.hasDeletedData || freedBytes <= 0) return Number.POSITIVE_INFINITY;
+    return Math.max(0, copiedBytes - COPIED_PER_FREED * freedBytes);
+  }
+
+  /** Returns the bytes that are left of it. */
+  private refillAllowance(): number {
+    const { segments, clock } = this.options;
+    const wholeBytes = segments.set.all().reduce((sum, { endBytes }) => sum + endBytes, 0);
+    const atMs = clock.nowMs();
+    const refilledBytes = (wholeBytes * (atMs - this.spent.atMs)) / ALLOWANCE_REFILL_MS;
+    this.spent = { bytes: Math.max(0, this.spent.bytes - refilledBytes), atMs };
+    return Math.max(0, wholeBytes - this.spent.bytes);
   }
 
   /** False if the file is missing, or if nothing has changed since an attempt that failed. */

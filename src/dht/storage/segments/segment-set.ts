@@ -18,6 +18,7 @@ export class SegmentFile {
   endBytes: number;
   /** Bytes of records that are current. */
   liveBytes = 0;
+  liveCount = 0;
   /** The file was deleted from a folder that is still in place. The segment stays in the set until it holds no blob. */
   isMissing = false;
   /** Deletions by target segment. They are needed as long as that segment exists. */
@@ -115,6 +116,8 @@ export class SegmentSet {
 
   private addLive({ segment: id, sizeBytes }: RecordLocation, sign: 1 | -1): void {
     const segment = this.segments.get(id);
-    if (segment) segment.liveBytes += sign * recordBytes(sizeBytes);
+    if (!segment) return;
+    segment.liveBytes += sign * recordBytes(sizeBytes);
+    segment.liveCount += sign;
   }
 }
