@@ -59,7 +59,7 @@ groups:
         for: 10m
         annotations:
           summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B free"
-          action: Delete objects and run `cask purge`, or add a node. Below CASK_KEEP_FREE the node accepts no uploads.
+          action: Delete objects and run `cask purge`, delete unused blobs with `cask gc`, or add a node. Below CASK_KEEP_FREE the node accepts no uploads.
       - alert: CaskCannotAbsorbLoss
         expr: max by (job) (cask_shortfall_bytes) > 0
         for: 1h
@@ -71,7 +71,7 @@ groups:
         for: 30m
         annotations:
           summary: "No node has room for another replica of {{ $value }} blobs of {{ $labels.instance }}"
-          action: Start any node that is down, add space, or delete objects and run `cask purge`.
+          action: Start any node that is down, add space, delete unused blobs with `cask gc`, or delete objects and run `cask purge`.
       - alert: CaskUnderReplicated
         expr: cask_under_replicated > 0
         for: 2h

@@ -1,5 +1,6 @@
 /** Ends messages about full disks. */
-export const SPACE_ADVICE = "delete objects and run `cask purge`, which frees their space at once, or add a node";
+export const SPACE_ADVICE =
+  "delete objects and run `cask purge`, which frees their space at once, delete unused blobs with `cask gc`, or add a node";
 
 /** The error codes, whose meaning never changes. `retry`: the same request may succeed later. */
 export const ERROR_CODES = {
@@ -21,7 +22,8 @@ export const ERROR_CODES = {
   QUOTA_EXCEEDED: { retry: false, meaning: "The bucket would exceed its quota. Nothing was stored." },
   NO_SPACE: {
     retry: true,
-    meaning: "This node's disk is too full for the upload. `cask purge` frees the space of deleted objects.",
+    meaning:
+      "This node's disk is too full for the upload. `cask purge` frees the space of deleted objects, and `cask gc` that of unused blobs.",
   },
   READ_ONLY: { retry: true, meaning: "The node currently accepts no uploads. `/status/` names the reason." },
   TOO_FEW_COPIES: {

@@ -76,7 +76,9 @@ function aboutNode({ node, members, repair: { drain } }: Status): Notice[] {
   if (drain.state === "done") notices.push(notice("good", "drained", `Drained: ${drain.text}.`));
   if (node.read_only_because && drain.state === "no") {
     const summary = `This node accepts no new blobs: ${node.read_only_because}.`;
-    notices.push({ ...notice("warn", "read_only", summary), subject: node.read_only_because });
+    const isFull = node.read_only_because.includes("CASK_KEEP_FREE");
+    const remedy = 'Add space, delete unused blobs with "cask gc", or delete objects and run "cask purge".';
+    notices.push({ ...notice("warn", "read_only", summary, isFull ? remedy : null), subject: node.read_only_because });
   }
   if (node.incomplete && members.length === 0) {
     const summary = "This node has lost blobs, and knows no other node that may have them.";
@@ -216,7 +218,7 @@ function aboutReplicas({ node, repair }: Status): Notice[] {
       `no node has room for another replica of ${formatCount(reconcile.postponedBlobs, "blob")}.`;
     const remedy =
       "The last space is kept for uploads. " +
-      'Start any node that is down, add space, or delete objects and run "cask purge".';
+      'Start any node that is down, add space, delete unused blobs with "cask gc", or delete objects and run "cask purge".';
     notices.push(notice("warn", "repair_needs_space", summary, remedy));
   }
   if (quarantined) {

@@ -247,6 +247,12 @@ describe("notices", () => {
     ["a failing worker", { workers: [worker("scrub", "failing", "EIO")] }, "bad", /"scrub" is failing.*EIO/],
     ["a paused worker", { workers: [worker("trim", "paused")] }, "warn", /paused the worker "trim"/],
     ["no neighbor joined", { node: { joined: false } }, "warn", /not joined its neighbors/],
+    [
+      "full",
+      { node: { read_only_because: "only 5 bytes are free, less than CASK_KEEP_FREE (9)" } },
+      "warn",
+      /delete unused blobs with .*cask gc.*, or delete objects/,
+    ],
     ["read-only", { node: { read_only_because: "the disk is nearly full" } }, "warn", /the disk is nearly full/],
     [
       "a dead member while uploads succeed",
