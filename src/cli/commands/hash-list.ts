@@ -8,6 +8,43 @@ import { KeyTable } from "../../dht/storage/key-table.ts";
 const LINE_MAX_CHARS = 1_000;
 const SHOWN_CHARS = 60;
 
+/** What exports print in place of a hash, and what to do about it. The first match counts. */
+const CAUSES: readonly { readonly pattern: RegExp; readonly advice: string }[] = [
+  {
+    pattern: /^["']?(\(?null\)?|<null>|none|nil|\\+N)["']?$|^(""|'')$/i,
+    advice: "That is a row without a hash: leave such rows out, as with WHERE column IS NOT NULL",
+  },
+  {
+    pattern: /^["']?(\\+x|0x|x')[0-9a-f]{40}["']?$/i,
+    advice:
+      "That is a binary column: export its hexadecimal digits alone, as with encode(column, 'hex') in PostgreSQL, " +
+      "or HEX(column) in MySQL and SQLite",
+  },
+  {
+    pattern: /^["'](sha1:)?[0-9a-f]{40}["']$/i,
+    advice: "The hash is in quotes: export plain text instead of CSV or JSON, or remove the quotes",
+  },
+  {
+    pattern: /^(\w+: )*(error|fatal|panic|warning|notice)\b/i,
+    advice: "That is a message of the export, so the list may be incomplete: correct its cause, and export again",
+  },
+  {
+    pattern: /(?<![0-9a-f])[0-9a-f]{40}(?![0-9a-f])/i,
+    advice: "The line has more than the hash: export only that column, with one hash on each line",
+  },
+  {
+    pattern: /^(\w+:)?[0-9a-f]{16,}$/i,
+    advice:
+      "A SHA-1 has 40 hexadecimal digits: check that this is the right column, and that the export was not cut off",
+  },
+  {
+    pattern: /^\(?\d+ rows?\b|^[-+=| ]+$/,
+    advice: "That belongs to a formatted table: export the rows alone, as with psql -At or mysql -BN",
+  },
+];
+
+const USUAL_ADVICE = "Export one SHA-1 on each line";
+
 /**
  * Reads one hash from each line, as databases export them. It needs about 30 bytes for each. Rejects with BAD_REQUEST
  * at the first line that is neither a hash nor empty, because a failed query often leaves its error message in the
@@ -22,7 +59,7 @@ export async function readHashList(chunks: AsyncIterable<Uint8Array>, name: stri
       const text = line.trim();
       if (text === "") continue;
       const hash = exportedKeyIn(text);
-      if (!hash) throw noHash(`line ${lineNumber} of ${name}`, text);
+      if (!hash) throw noHash(`line ${lineNumber} of ${name}`, text, adviceFor(text, hashes.count === 0));
       hashes.insert(hash);
     }
   }
@@ -43,10 +80,13 @@ async function* linesIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<strin
   yield [rest + (decoder?.decode() ?? "")];
 }
 
-function noHash(place: string, text: string): CaskError {
+function adviceFor(text: string, isFirst: boolean): string {
+  const cause = CAUSES.find(({ pattern }) => pattern.test(text.slice(0, LINE_MAX_CHARS)));
+  if (cause) return cause.advice;
+  return isFirst ? `${USUAL_ADVICE}, without a heading` : USUAL_ADVICE;
+}
+
+function noHash(place: string, text: string, advice: string): CaskError {
   const shown = JSON.stringify(text.length > SHOWN_CHARS ? `${text.slice(0, SHOWN_CHARS)}…` : text);
-  return new CaskError(
-    "BAD_REQUEST",
-    `nothing was deleted, because ${place} is not a hash: ${shown}. Export one SHA-1 on each line, without a heading`,
-  );
+  return new CaskError("BAD_REQUEST", `nothing was deleted, because ${place} is not a hash: ${shown}. ${advice}`);
 }

@@ -34,6 +34,37 @@ test.each([
   for (const chunkBytes of [46, 65_536]) await expect(read(text, chunkBytes)).rejects.toThrow("line 3 of used.txt");
 });
 
+const HEX = "a".repeat(40);
+
+test.each([
+  ["NULL", "IS NOT NULL"],
+  ["\\N", "IS NOT NULL"],
+  ['""', "IS NOT NULL"],
+  [`\\x${HEX}`, "encode(column, 'hex')"],
+  [`\\\\x${HEX}`, "encode(column, 'hex')"],
+  [`0x${HEX.toUpperCase()}`, "HEX(column)"],
+  [`X'${HEX}'`, "HEX(column)"],
+  [`"${HEX}"`, "remove the quotes"],
+  [`"sha1:${HEX}"`, "remove the quotes"],
+  [`17,"sha1:${HEX}"`, "export only that column"],
+  ["psql: error: connection lost", "the list may be incomplete"],
+  ["ERROR:  canceling statement", "the list may be incomplete"],
+  [HEX.slice(1), "has 40 hexadecimal digits"],
+  ["f".repeat(64), "has 40 hexadecimal digits"],
+  ["(2 rows)", "psql -At"],
+  ["+------+", "psql -At"],
+])("answers the line %s with the advice %s", async (line, advice) => {
+  for (const text of [line, `${KEYS[0]}\n${line}`]) {
+    await expect(read(text)).rejects.toThrow(advice);
+    await expect(read(text)).rejects.not.toThrow("heading");
+  }
+});
+
+test("suspects a heading only before the first hash", async () => {
+  await expect(read(`\nblob\n${KEYS[0]}`)).rejects.toThrow(/Export one SHA-1 on each line, without a heading$/);
+  await expect(read(`${KEYS[0]}\nblob`)).rejects.toThrow(/Export one SHA-1 on each line$/);
+});
+
 test("refuses an endless line at once", async () => {
   async function* endless() {
     for (;;) yield Buffer.alloc(4_096, "x");
