@@ -129,7 +129,7 @@ function addTransfers(cask: Command, { terminal, client, admin }: CommandContext
     .option("-r, --recursive", "delete all objects under these prefixes or buckets, after a confirmation")
     .option("-y, --yes", "do not ask")
     .action(async (files, { recursive, yes = false }) => {
-      if (!recursive) return remove(admin(), terminal(), files);
+      if (!recursive) return remove(admin(), terminal(), files, yes);
       for (const folder of files) await removeFolder(client(), terminal(), folder, yes);
     });
   cask

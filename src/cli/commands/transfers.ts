@@ -166,13 +166,13 @@ export async function listBlobs(cask: Cask, terminal: Terminal, after: string | 
   for await (const blob of cask.blobs({ after })) await terminal.result(blob, `${blob.key} ${blob.size}`);
 }
 
-export async function remove(cask: Cask, terminal: Terminal, files: readonly string[]): Promise<void> {
+export async function remove(cask: Cask, terminal: Terminal, files: readonly string[], yes = false): Promise<void> {
   for (const file of files) {
     const { bucket, name } = placeIn(file);
     const blobHash = blobHashIn(file);
     const bareHash = blobHash ? null : exportedKeyIn(file);
     if (bareHash) throw new CaskError("BAD_REQUEST", `${file.trim()} is no object: did you mean ${bareHash}?`);
-    if (blobHash) await removeBlob(cask, terminal, blobHash);
+    if (blobHash) await removeBlob(cask, terminal, blobHash, yes);
     else if (await cask.bucket(bucket).delete(name)) {
       const undo = `cask undelete ${quoted(file)}`;
       const advice = printable(undo) === undo ? ` (${undo} restores it)` : "";
