@@ -32,11 +32,6 @@ export function keyAfter(key: Key): Key | undefined {
   return keyAt(positionOf(key) + 1n);
 }
 
-/** Returns the share of all possible keys that come up to and including this one. */
-export function shareUpTo(key: Key): number {
-  return Number(positionOf(key) + 1n) / Number(KEY_SPACE);
-}
-
 /** Splits a range into `parts` of equal width, or fewer if it has fewer keys. */
 export function splitRange({ from, to }: KeyRange, parts: number): KeyRange[] {
   const start = positionOf(from);

@@ -74,6 +74,17 @@ export function backendConformance(name: string, make: () => Promise<BackendUnde
       });
     });
 
+    test("lists the size of each replica, if it offers that", async () => {
+      const stored = [];
+      for (const sizeBytes of [0, 70, WHOLE_BLOB_MAX_BYTES + 1]) {
+        stored.push({ key: (await storeBlob(backend, bytesOf(sizeBytes))).key, sizeBytes });
+      }
+      if (!backend.sizes) return;
+      const listed = [];
+      for await (const replica of backend.sizes()) listed.push(replica);
+      expect(listed).toEqual(stored.sort((a, b) => (a.key < b.key ? -1 : 1)));
+    });
+
     describe("put and get", () => {
       test.each(SIZES)("returns %i bytes unchanged", async (sizeBytes) => {
         const bytes = bytesOf(sizeBytes, sizeBytes + 1);

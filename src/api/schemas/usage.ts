@@ -43,6 +43,6 @@ export interface UsageSummary {
   readonly drives?: DriveUsage | null;
 }
 
-/** `counting` is sent every second, because clients give up on a silent node. It has the bucket. */
+/** Clients give up on a silent node, so `counting` is sent every second. It has the bucket, or "" for the blobs. */
 export type UsageLine =
   PlaceUsage | UsageSummary | { readonly counting: string } | { readonly done: true } | { readonly error: string };

@@ -8,6 +8,7 @@ import type { Random } from "../../core/random.ts";
 import type { BlobCounter } from "../../dht/blobs/counter.ts";
 import type { Get } from "../../dht/blobs/get.ts";
 import type { BlobListing } from "../../dht/blobs/listing.ts";
+import type { OwnSample } from "../../dht/blobs/own-sample.ts";
 import type { Put } from "../../dht/blobs/put.ts";
 import type { Twins } from "../../dht/blobs/twins.ts";
 import type { UploadJournal } from "../../dht/blobs/upload-journal.ts";
@@ -200,6 +201,7 @@ export interface PeerContext extends BaseContext {
   readonly backend: Pick<Backend, "stage" | "store">;
   readonly writes: WriteState;
   readonly localPeer: LocalPeer;
+  readonly ownSample: Pick<OwnSample, "answer">;
   readonly siblingDrives: SiblingDrives;
   readonly removeReplica: (key: Key) => Promise<void>;
   readonly journal: UploadJournal;

@@ -36,12 +36,7 @@ export async function* keyPages(
   signal: AbortSignal,
   { from: first = FIRST_KEY, rebuilding = [] }: WalkOptions = {},
 ): AsyncGenerator<KeyPage> {
-  const silent = new Map<string, string>();
-  for (const { uuid, baseUrl, live, unaware } of view.nodes) {
-    if (!live) silent.set(baseUrl, "it is down");
-    else if (unaware) silent.set(baseUrl, "its disk was replaced");
-    else if (rebuilding.includes(uuid)) silent.set(baseUrl, "it is being rebuilt");
-  }
+  const silent = unreliableNodes(view, rebuilding);
   const asked = new Set(view.nodes.filter(({ live }) => live));
   for (let from: Key | undefined = first; from !== undefined;) {
     const range: KeyRange = { from, to: undefined };
@@ -60,13 +55,30 @@ export async function* keyPages(
     const ends = holdings.flatMap(({ keys, more }) => (more ? (keys.at(-1) as Key) : []));
     const end = ends.sort()[0];
     const known = new Set(holdings.flatMap(({ keys }) => (end ? keys.filter((key) => key <= end) : keys)));
-    const doubt = silent.size > 0 && silent.size >= view.leastReplicas ? mayLack(silent) : undefined;
+    const doubt = doubtAbout(silent, view);
     from = end && keyAfter(end);
     yield { keys: [...known].sort(), holdings, isLast: from === undefined, doubt };
   }
 }
 
-function mayLack(silent: ReadonlyMap<string, string>): CaskError {
+/** Returns the nodes that may lack blobs which they have acknowledged: the reason for each, by base URL. */
+export function unreliableNodes(view: ClusterView, rebuilding: readonly string[]): Map<string, string> {
+  const reasons = new Map<string, string>();
+  for (const { uuid, baseUrl, live, unaware } of view.nodes) {
+    if (!live) reasons.set(baseUrl, "it is down");
+    else if (unaware) reasons.set(baseUrl, "its disk was replaced");
+    else if (rebuilding.includes(uuid)) reasons.set(baseUrl, "it is being rebuilt");
+  }
+  return reasons;
+}
+
+export function notJoined(): CaskError {
+  return new CaskError("DONT_KNOW", "this node has not joined its neighbors yet");
+}
+
+/** Returns a DONT_KNOW if the silent nodes may have all replicas of an acknowledged blob. */
+export function doubtAbout(silent: ReadonlyMap<string, string>, view: ClusterView): CaskError | undefined {
+  if (silent.size === 0 || silent.size < view.leastReplicas) return undefined;
   const reasons = [...silent].map(([url, reason]) => `${url}: ${reason}`).join("; ");
   return new CaskError("DONT_KNOW", `blobs may be missing, because too few nodes responded: ${reasons}`);
 }

@@ -1,13 +1,12 @@
-import { LRUCache } from "lru-cache";
 import { withTimeout } from "../../core/async/deadlines.ts";
-import type { Key } from "../../core/key.ts";
-import { shareUpTo } from "../../core/key-range.ts";
+import { Pacer } from "../../core/async/steps.ts";
+import { messageOf } from "../../core/errors.ts";
 import type { Services } from "../../core/services.ts";
-import type { ReplicaDescription } from "../peer/peer.ts";
-import type { BlobListing } from "./listing.ts";
-
-/** The keys that one count looks at. If all are standalone blobs, their number has a standard error of about 2 %. */
-const SAMPLE_COUNT = 2_000;
+import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { SampleAnswer, SampleReport } from "../peer/sample-protocol.ts";
+import { doubtAbout, notJoined, unreliableNodes } from "./all-keys.ts";
+import type { OwnSample } from "./own-sample.ts";
+import { Sample } from "./sample.ts";
 
 /** A count serves for this many times as long as it took, but for no more than AGE_MAX_MS. */
 const AGE_FACTOR = 50;
@@ -25,17 +24,15 @@ export interface BlobTotals {
 }
 
 export interface BlobCounterOptions extends Services {
-  readonly listing: Pick<BlobListing, "walk">;
+  readonly view: () => ClusterView;
+  /** Returns the UUIDs of the nodes that have a new disk or have lost blobs, and are not refilled yet. */
+  readonly rebuilding: () => readonly string[];
+  readonly ownSample: Pick<OwnSample, "answer" | "stop">;
 }
 
-/** Counts the standalone blobs when somebody asks. Hashes are uniform, so the lowest ones are a random sample. */
+/** Counts the standalone blobs when somebody asks, by merging the samples of all nodes. */
 export class BlobCounter {
   private readonly options: BlobCounterOptions;
-  /** The sample hardly changes, so only the first count reads from disks. */
-  private readonly cache = new LRUCache<Key, ReplicaDescription>({
-    maxSize: 2 * SAMPLE_COUNT,
-    sizeCalculation: () => 1,
-  });
   private readonly stopping = new AbortController();
   private last: BlobTotals | null = null;
   private validUntilMs = Number.NEGATIVE_INFINITY;
@@ -57,6 +54,7 @@ export class BlobCounter {
 
   stop(): void {
     this.stopping.abort(new Error("stopped"));
+    this.options.ownSample.stop();
   }
 
   private async renew(): Promise<void> {
@@ -73,19 +71,51 @@ export class BlobCounter {
 
   /** Counts now, however long that takes. Rejects with DONT_KNOW if too few nodes respond. */
   async count(signal: AbortSignal): Promise<BlobTotals> {
-    let passedCount = 0;
+    const reports = await this.collectReports(signal);
+    const sample = Sample.commonTo(reports);
+    const pacer = new Pacer(this.options.clock, signal);
+    for (const [key, sizeBytes] of reports.flatMap(({ blobs }) => blobs)) {
+      if (pacer.mustPause()) await pacer.pause();
+      sample.add(key, sizeBytes);
+    }
     let count = 0;
     let bytes = 0;
-    for await (const step of this.options.listing.walk(signal, { cache: this.cache })) {
-      if (step.doubt) throw step.doubt;
-      passedCount += step.passedCount;
-      count += step.blobs.length;
-      for (const { size } of step.blobs) bytes += size;
-      if (step.next !== null && passedCount >= SAMPLE_COUNT) {
-        const share = shareUpTo(step.next);
-        return { count: Math.round(count / share), bytes: Math.round(bytes / share), estimated: true };
-      }
+    for (const sizeBytes of sample.sizes.values()) {
+      count += sample.weightOf(sizeBytes);
+      bytes += sample.weightOf(sizeBytes) * sizeBytes;
     }
-    return { count, bytes, estimated: false };
+    return { count, bytes, estimated: sample.halvings.some((halvings) => halvings > 0) };
+  }
+
+  /** Waits for the nodes that are still counting, unless the others have each acknowledged blob. */
+  private async collectReports(signal: AbortSignal): Promise<SampleReport[]> {
+    const view = this.options.view();
+    if (!view.joined) throw notJoined();
+    const silent = unreliableNodes(view, this.options.rebuilding());
+    const reports: SampleReport[] = [];
+    const pending = new Set(view.nodes.filter(({ live }) => live));
+    for (;;) {
+      signal.throwIfAborted();
+      const asks = [...pending].map(async (node) => {
+        try {
+          const answer = await this.ask(node, view, signal);
+          if (answer === "counting") return;
+          reports.push(answer);
+        } catch (error) {
+          silent.set(node.baseUrl, messageOf(error));
+        }
+        pending.delete(node);
+      });
+      await Promise.all(asks);
+      const doubt = doubtAbout(silent, view);
+      if (doubt) throw doubt;
+      if (pending.size === 0 || silent.size + pending.size < view.leastReplicas) return reports;
+    }
+  }
+
+  private async ask(node: ViewNode, view: ClusterView, signal: AbortSignal): Promise<SampleAnswer> {
+    if (node.uuid === view.self) return this.options.ownSample.answer();
+    if (!node.peer.sample) throw new Error("it can't count its blobs");
+    return node.peer.sample(signal);
   }
 }

@@ -7,7 +7,7 @@ import { FIRST_KEY, keyAfter } from "../../core/key-range.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { ReplicaDescription } from "../peer/peer.ts";
 import { endsWithFooter } from "../replica/footer.ts";
-import { keyPages } from "./all-keys.ts";
+import { keyPages, notJoined } from "./all-keys.ts";
 import type { Get } from "./get.ts";
 import { readTail } from "./tail.ts";
 
@@ -40,18 +40,10 @@ export interface BlobPage {
 }
 
 export interface WalkStep extends BlobPage {
-  /** The number of keys that this step has passed, including the data of objects. */
-  readonly passedCount: number;
   /** Keys that a node lists, but that none could read. They may be standalone blobs. */
   readonly unreadable: readonly Key[];
   /** A DONT_KNOW, if nodes that did not respond may have further blobs. */
   readonly doubt: CaskError | undefined;
-}
-
-/** What is known about keys. A blob never changes, so neither does its description. */
-export interface Descriptions {
-  get(key: Key): ReplicaDescription | undefined;
-  set(key: Key, description: ReplicaDescription): unknown;
 }
 
 type Holders = Map<ViewNode, ReadonlySet<Key>>;
@@ -84,18 +76,12 @@ export class BlobListing {
     return { blobs, next: null };
   }
 
-  /** Yields what the reachable nodes have, in the order of the keys. `cache` saves the reads of a repeated walk. */
-  async *walk(
-    signal: AbortSignal,
-    { after, cache }: { readonly after?: Key | undefined; readonly cache?: Descriptions } = {},
-  ): AsyncGenerator<WalkStep> {
+  /** Yields what the reachable nodes have, in the order of the keys. */
+  async *walk(signal: AbortSignal, { after }: { readonly after?: Key | undefined } = {}): AsyncGenerator<WalkStep> {
     const from = after === undefined ? FIRST_KEY : keyAfter(after);
     if (from === undefined) return;
     const pacer = new Pacer(this.options.clock, signal);
     const view = this.options.view();
-    const notJoined = view.joined
-      ? undefined
-      : new CaskError("DONT_KNOW", "this node has not joined its neighbors yet");
     for await (const page of keyPages(view, signal, { from, rebuilding: this.options.rebuilding() })) {
       const ownFirst = page.holdings.toSorted(
         (a, b) => Number(b.node === view.ownNode) - Number(a.node === view.ownNode),
@@ -104,15 +90,16 @@ export class BlobListing {
       const rest = page.keys;
       do {
         const keys = rest.splice(0, STEP_COUNT);
-        const found = await this.findBlobs(keys, holders, cache ?? new Map(), signal);
+        const found = await this.findBlobs(keys, holders, signal);
         const next = page.isLast && rest.length === 0 ? null : (keys.at(-1) as Key);
-        yield { ...found, next, passedCount: keys.length, doubt: notJoined ?? page.doubt };
+        yield { ...found, next, doubt: view.joined ? page.doubt : notJoined() };
         await pacer.pause();
       } while (rest.length > 0);
     }
   }
 
-  private async findBlobs(listed: readonly Key[], holders: Holders, known: Descriptions, signal: AbortSignal) {
+  private async findBlobs(listed: readonly Key[], holders: Holders, signal: AbortSignal) {
+    const known = new Map<Key, ReplicaDescription>();
     const keys = listed.filter((key) => !this.options.isDeleted(key));
     const undescribed = () => keys.filter((key) => known.get(key) === undefined);
     for (const [node, held] of holders) {

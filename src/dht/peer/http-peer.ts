@@ -90,6 +90,7 @@ import {
   parseConfirmation,
   type VersionRecord,
 } from "./replication-protocol.ts";
+import { parseSample, SAMPLE_RESPONSE_MAX_BYTES, type SampleAnswer } from "./sample-protocol.ts";
 import type { WholeAnswer } from "./whole-response.ts";
 import { Wire } from "./wire.ts";
 
@@ -301,6 +302,11 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
 
   async describe(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]> {
     return parseDescriptions(await this.post(PATH.describe, { keys }, { signal }), keys.length);
+  }
+
+  async sample(signal?: AbortSignal): Promise<SampleAnswer> {
+    const options = { maxBytes: SAMPLE_RESPONSE_MAX_BYTES, signal };
+    return parseSample(await this.post(PATH.describe, { keys: [], sample: true }, options));
   }
 
   async readJournal(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage> {

@@ -14,6 +14,7 @@ import type {
   Confirmation,
   VersionRecord,
 } from "./replication-protocol.ts";
+import type { SampleAnswer } from "./sample-protocol.ts";
 
 /** The bytes from `start` to `end`, both inclusive, as in HTTP. */
 export interface ByteRange {
@@ -196,6 +197,8 @@ export interface Peer extends ReplicaRequests, RepairRequests {
    * unreadable.
    */
   describe?(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]>;
+  /** Returns a sample of another node's standalone blobs. Nodes of 0.11 and before send none, so it rejects. */
+  sample?(signal?: AbortSignal): Promise<SampleAnswer>;
   /** Returns the standalone blobs that another node has acknowledged since the cursor. */
   readJournal?(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage>;
   /** Carries out one step of a clean-up of blobs. Nodes of 0.10 reject it. */

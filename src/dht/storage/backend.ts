@@ -9,6 +9,11 @@ export interface Stat {
   readonly generation: Generation;
 }
 
+export interface ReplicaSize {
+  readonly key: Key;
+  readonly sizeBytes: number;
+}
+
 /** Bytes that a volume keeps beside a large replica. They may be lost or damaged. No method rejects. */
 export interface StoredFingerprints {
   /** Returns null if there are none. */
@@ -154,6 +159,8 @@ export interface Backend {
    * iterator throws IncompleteListing. Any other rejection means that the listing was interrupted.
    */
   keys(from?: Key, to?: Key): AsyncIterable<Key>;
+  /** Lists all replicas with their sizes. Only for a volume on which that costs less than a `stat` for each key. */
+  sizes?(): AsyncIterable<ReplicaSize>;
   space(): Promise<Space>;
   /** Makes a small write durable and deletes it. Rejects with NO_SPACE or STORAGE_FAILED. */
   probe?(): Promise<void>;

@@ -3,12 +3,13 @@ import { abortable } from "../../core/async/deadlines.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import type { KeyDigest, KeyRange } from "../../core/key-range.ts";
+import { FIRST_KEY, type KeyDigest, type KeyRange } from "../../core/key-range.ts";
 import {
   type Backend,
   type CommitOutcome,
   type Generation,
   IncompleteListing,
+  type ReplicaSize,
   type Space,
   type Stage,
   type Stat,
@@ -57,6 +58,9 @@ export interface InventoryHooks {
   onLoss(key: Key, loss: Loss): void;
 }
 
+/** `sizeBytes` is null if the replica is gone, or may be. */
+export type ReplicaWatcher = (key: Key, sizeBytes: number | null) => void;
+
 export interface InventoryOptions extends InventoryHooks {
   readonly inner: Backend;
   readonly known?: KnownKeys | undefined;
@@ -93,6 +97,7 @@ export class Inventory implements Backend {
   private touched: Set<Key> | undefined;
   private loading: Promise<void> | undefined;
   private readonly rechecks = new Map<Key, Promise<void>>();
+  private readonly watchers: ReplicaWatcher[] = [];
 
   constructor({ inner, known = allListed(inner), pause = turn, ...hooks }: InventoryOptions) {
     this.hooks = hooks;
@@ -221,6 +226,21 @@ export class Inventory implements Backend {
     return this.inner.keys(from, to);
   }
 
+  /** Leaves out a replica whose size can't be read. */
+  async *sizes(): AsyncGenerator<ReplicaSize> {
+    if (this.inner.sizes) return yield* this.inner.sizes();
+    // A listing without a start would also tidy up the volume.
+    for await (const key of this.inner.keys(FIRST_KEY)) {
+      const stat = await this.inner.stat(key).catch(() => null);
+      if (stat) yield { key, sizeBytes: stat.sizeBytes };
+    }
+  }
+
+  /** Reports each replica that is stored or removed from now on. */
+  watch(watcher: ReplicaWatcher): void {
+    this.watchers.push(watcher);
+  }
+
   async probe(): Promise<void> {
     await this.inner.probe?.();
   }
@@ -255,7 +275,7 @@ export class Inventory implements Backend {
         if (outcome === "replaced") this.hooks.onLoss(key, "damaged");
         return outcome;
       } finally {
-        if (isCertain) this.setPresence(key, true);
+        if (isCertain) this.setPresence(key, sizeBytes);
         else await this.updateFromBackend(key);
       }
     });
@@ -271,7 +291,7 @@ export class Inventory implements Backend {
         return removed;
       } finally {
         // Not deleted: the key is absent, has another replica, or its state is unknown.
-        if (removed) this.setPresence(key, false);
+        if (removed) this.setPresence(key, null);
         else await this.updateFromBackend(key, mayHaveDeleted);
       }
     });
@@ -298,11 +318,11 @@ export class Inventory implements Backend {
   private async updateFromBackend(key: Key, mayHaveDeleted = false): Promise<void> {
     const wasHere = this.table.has(key);
     try {
-      const isThere = (await this.inner.stat(key)) !== null;
-      this.setPresence(key, isThere);
-      if (!isThere && wasHere && !mayHaveDeleted) this.noteVanished(key);
+      const stat = await this.inner.stat(key);
+      this.setPresence(key, stat?.sizeBytes ?? null);
+      if (!stat && wasHere && !mayHaveDeleted) this.noteVanished(key);
     } catch (_unknown) {
-      this.setPresence(key, false);
+      this.setPresence(key, null);
       this.uncertain.add(key);
       if (wasHere) this.hooks.onLoss(key, "unknown");
     }
@@ -314,12 +334,14 @@ export class Inventory implements Backend {
     this.hooks.onLoss(key, "vanished");
   }
 
-  private setPresence(key: Key, isThere: boolean): void {
+  /** `sizeBytes` is null if the replica is not there. */
+  private setPresence(key: Key, sizeBytes: number | null): void {
     this.uncertain.delete(key);
     this.vanished.delete(key);
     this.touched?.add(key);
-    if (isThere) this.table.insert(key);
-    else this.table.delete(key);
+    if (sizeBytes === null) this.table.delete(key);
+    else this.table.insert(key);
+    for (const watcher of this.watchers) watcher(key, sizeBytes);
     this.hooks.onChange(key);
   }
 

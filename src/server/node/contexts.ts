@@ -153,6 +153,7 @@ export function mainPortContexts(
       ...pick(objectLayer, "exchange", "decider", "comparison"),
       secrets: guards.secrets,
       removeReplica,
+      ownSample: parts.ownSample,
       vouchServer,
       siblingDrives: parts.machine.siblingDrives ?? new Map(),
       cleanUp: parts.cleanUp.participant,

@@ -1,13 +1,12 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfHex } from "../../../src/core/key.ts";
 import { isInRange, type KeyRange } from "../../../src/core/key-range.ts";
-import { BlobCounter } from "../../../src/dht/blobs/counter.ts";
 import { BlobListing, type ListedBlob } from "../../../src/dht/blobs/listing.ts";
 import type { Peer } from "../../../src/dht/peer/peer.ts";
 import { encodeFooter } from "../../../src/dht/replica/footer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
-import { spyLog, stub } from "../../support/fakes/stub.ts";
+import { stub } from "../../support/fakes/stub.ts";
 import { type ViewOptions, viewOf } from "../../support/fakes/views.ts";
 
 const KEYS_PAGE_COUNT = 300;
@@ -50,10 +49,8 @@ function cluster({ count = 1_000, objectShare = 0.5, seed = 1 }, view: Partial<V
     get,
     clock,
   });
-  const counter = new BlobCounter({ listing, clock, log: spyLog() });
   const blobs = keys.filter((key) => bytesOf(key) !== FOOTER).map((key) => ({ key, size: bytesOf(key).length }));
-  const bytes = blobs.reduce((sum, { size }) => sum + size, 0);
-  return { listing, counter, blobs, bytes, keys, peers, described, unreadable, rebuilding, clock };
+  return { listing, blobs, keys, peers, described, unreadable, rebuilding, clock };
 }
 
 async function listAll(listing: BlobListing, limit = 1_000): Promise<ListedBlob[]> {
@@ -95,14 +92,13 @@ describe("the listing", () => {
     { view: { dead: ["b", "c"] }, reason: "http://c: it is down" },
     { view: { dead: ["b"] }, rebuilt: "c", reason: "http://c: it is being rebuilt" },
     { view: { joined: false }, reason: "has not joined" },
-  ])("is refused, and the totals are unknown, with $reason", async ({ view, rebuilt = "", reason }) => {
-    const { listing, counter, rebuilding } = cluster({}, view);
+  ])("is refused with $reason", async ({ view, rebuilt = "", reason }) => {
+    const { listing, rebuilding } = cluster({}, view);
     rebuilding.push(rebuilt);
     await expect(listAll(listing)).rejects.toMatchObject({
       code: "DONT_KNOW",
       message: expect.stringContaining(reason),
     });
-    expect(await counter.totals()).toBeNull();
   });
 
   test("skips a blob that is gone meanwhile, but stops at one that no node can read", async () => {
@@ -112,32 +108,5 @@ describe("the listing", () => {
     expect(await listing.page(undefined, 10, signal)).toEqual({ blobs: [blobs[1]], next: keys[1] });
     await expect(listing.page(keys[1], 10, signal)).rejects.toThrow(`no node can read ${keys[2]}`);
     expect(await listing.page(keys[2], 10, signal)).toEqual({ blobs: [blobs[3]], next: null });
-  });
-});
-
-describe("the totals", () => {
-  test("are exact for up to 2,000 hashes", async () => {
-    const { counter, blobs, bytes } = cluster({ count: 2_000 });
-    expect(await counter.totals()).toEqual({ count: blobs.length, bytes, estimated: false });
-  });
-
-  test("of a larger store are estimated from a sample that is read once", async () => {
-    const { counter, blobs, bytes, described } = cluster({ count: 20_000 });
-    await counter.totals();
-    const totals = await counter.totals();
-    expect(totals?.estimated).toBe(true);
-    expect(Math.abs(Number(totals?.count) / blobs.length - 1)).toBeLessThan(0.1);
-    expect(Math.abs(Number(totals?.bytes) / bytes - 1)).toBeLessThan(0.1);
-    expect(described.length).toBeLessThan(2_250);
-  });
-
-  test("keep a caller waiting for at most a second if a node hangs", async () => {
-    const { counter, peers, clock } = cluster({});
-    const before = await counter.totals();
-    peers[1]?.keysIn.mockReturnValue(new Promise(() => undefined));
-    const asking = counter.totals();
-    await clock.advance(1_000);
-    expect(await asking).toEqual(before);
-    expect(await counter.totals()).toEqual(before);
   });
 });

@@ -326,3 +326,18 @@ describe("after a change with an unknown outcome", () => {
     await inventory.close();
   });
 });
+
+test("tells a watcher the size of each stored replica, and of each that is deleted or has vanished", async () => {
+  const { inner, inventory, keys } = await loaded(1);
+  const watcher = jest.fn();
+  inventory.watch(watcher);
+  const { key } = await storeBlob(inventory, bytesOf(70));
+  await inventory.delete(key, await seenIn(inventory, key));
+  inner.vanish(keys[0] as Key);
+  await inventory.load();
+  expect(watcher.mock.calls).toEqual([
+    [key, 70],
+    [key, null],
+    [keys[0], null],
+  ]);
+});

@@ -48,6 +48,10 @@ test("two disk nodes and an S3 node repair all blobs after each of them was wipe
       expect({ status, success, copies }).toEqual({ status: 200, success: true, copies: 3 });
       keys.push(key);
     }
+    const totals = { count: blobs.length, bytes: blobs.reduce((sum, { length }) => sum + length, 0), estimated: false };
+    for (const node of cluster.nodes) {
+      expect(await (await fetch(`${node.url}/usage/`)).text()).toContain(`"blobs":${JSON.stringify(totals)}`);
+    }
     const holdsAll = (node: NodeProcess) => async () => (await keysOf(node)) === keys.length;
     const everywhere = async () => {
       for (const [i, key] of keys.entries()) {

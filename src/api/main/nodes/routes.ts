@@ -86,7 +86,10 @@ export function localRoutes(context: PeerContext): Router {
     const statuses = await localPeer.has(parseHasRequest(json), signal, parseHasOptions(json));
     return { holdings: withMembers(statuses, cluster.view().membersDigest) };
   });
-  post(PATH.describe, async (json, signal) => ({ replicas: await localPeer.describe(parseHasRequest(json), signal) }));
+  post(PATH.describe, async (json, signal) => ({
+    replicas: await localPeer.describe(parseHasRequest(json), signal),
+    ...(json["sample"] === true && { sample: await context.ownSample.answer() }),
+  }));
   post(PATH.uploads, (json) => context.journal.read(parseJournalCursor(json["after"])));
   post(PATH.cleanUp, (json, signal) => context.cleanUp.answer(parseCleanUpRequest(json), signal));
   post(PATH.vouch, async (json, signal) => {

@@ -1,4 +1,5 @@
 import type { Request, Response } from "express";
+import { untilAny } from "../../../core/async/deadlines.ts";
 import { checkBucket } from "../../../core/bucket-name.ts";
 import { CaskError, messageOf } from "../../../core/errors.ts";
 import { STILL_COUNTING } from "../../../model/buckets/usage.ts";
@@ -96,7 +97,14 @@ class UsageCount {
       total = this.sum(total, ofBucket);
       yield { place: `${bucket}/`, ...ofBucket };
     }
-    yield this.seesAll ? await this.summaryOfCluster(total) : { total };
+    if (!this.seesAll) return yield { total };
+    // After a start, the nodes first list the sizes of their replicas.
+    let hasEnded = false;
+    const summary = this.summaryOfCluster(total).finally(() => {
+      hasEnded = true;
+    });
+    while (!(await untilAny(this.context.clock, PROGRESS_EVERY_MS, [summary], () => hasEnded))) yield { counting: "" };
+    yield await summary;
   }
 
   private async *countFolders(bucket: string, prefix: string): AsyncGenerator<UsageLine> {

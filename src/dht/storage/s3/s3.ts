@@ -13,6 +13,7 @@ import {
   type CommitOutcome,
   DamagedReplica,
   type Generation,
+  type ReplicaSize,
   type Space,
   type Stage,
   type Stat,
@@ -189,6 +190,19 @@ export class S3Backend implements Backend {
     const pages = Math.max(1, Math.ceil((count + foreign) / S3_PAGE_MAX_COUNT));
     // at its end, a pass compares the listing with the index
     traffic.scrub_pass = { requests: count + 2 * pages, bytes };
+  }
+
+  async *sizes(): AsyncGenerator<ReplicaSize> {
+    this.assertOpen();
+    const { objects, layout } = this.parts;
+    try {
+      for await (const { name, sizeBytes } of objects.listAll(layout.blobs)) {
+        const key = layout.keyOf(name);
+        if (key !== null) yield { key, sizeBytes };
+      }
+    } catch (error) {
+      throw s3Failure(error, "listing the blobs");
+    }
   }
 
   get lastSentMs(): number | undefined {

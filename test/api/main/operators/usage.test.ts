@@ -1,5 +1,5 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { BlobCounter } from "../../../../src/dht/blobs/counter.ts";
+import { BlobCounter, type BlobTotals } from "../../../../src/dht/blobs/counter.ts";
 import { SIZES_BATCH_COUNT } from "../../../../src/model/metadata/store/sizes.ts";
 import { startNode } from "../../../../src/server/node/start-node.ts";
 import { allow, BOSS, deny, forEverybody, policy } from "../../../support/access/policies.ts";
@@ -94,6 +94,18 @@ test("prints a table", async () => {
 test("marks a sampled number of blobs", async () => {
   jest.spyOn(BlobCounter.prototype, "count").mockResolvedValue({ count: 50_000, bytes: 2_048, estimated: true });
   expect((await cask("du")).join("\n")).toMatch(/~50000 +~2 KiB .* blobs stored by hash \(estimated from a sample\)/);
+});
+
+test("keeps the client waiting with lines of progress while the nodes count their blobs", async () => {
+  const counting = Promise.withResolvers<BlobTotals>();
+  jest.spyOn(BlobCounter.prototype, "count").mockReturnValue(counting.promise);
+  const response = await fetch(`${started().url}/usage/`, { headers: { authorization: "Bearer secret-of-boss" } });
+  let text = "";
+  for await (const chunk of response.body as ReadableStream<Uint8Array>) {
+    text += Buffer.from(chunk).toString();
+    if (text.includes('{"counting":""}')) counting.resolve({ count: 7, bytes: 70, estimated: false });
+  }
+  expect(text).toContain('"blobs":{"count":7,"bytes":70,"estimated":false}');
 });
 
 test("fails with the other figures if the blobs can't be counted", async () => {
