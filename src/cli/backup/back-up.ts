@@ -94,7 +94,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     });
     const lost = await lists.lost();
     const isAccepted = acceptsLoss(options, unverified);
-    const newlyCollected = await keepMissingBlobs(blobs, {
+    await keepMissingBlobs(blobs, {
       ...options,
       target: cached,
       snapshots: ownSnapshots,
@@ -110,8 +110,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
     const metadata = await lists.metadata();
     const lines = await lists.copy(saver.saveAll(metadata, blobs));
     const isPartial = !isAccepted && (unverified !== undefined || saver.result().problems > 0);
-    const collectedBlobs = (ownSnapshots.at(-1)?.collectedBlobs ?? 0) + newlyCollected;
-    const next = { lines, totals: saver.totals, collectedBlobs, timeMs, volumes, ownCluster, isAccepted, isPartial };
+    const next = { lines, totals: saver.totals, timeMs, volumes, ownCluster, isAccepted, isPartial };
     const snapshot = snapshotName(timeMs);
     const common = await nextHeader(cached, catalog, next);
     const rolledBackFrom = ownCluster === undefined ? await findLostByRebuild(options, common, catalog) : lacked;
@@ -219,7 +218,7 @@ function noteWarnings(
 
 function lossAdvice(previous: string): string {
   return (
-    `WARNING: the cluster lacks many objects of the snapshot ${previous}, or of one of its buckets. ` +
+    `WARNING: the cluster lacks many objects or blobs of the snapshot ${previous}, or of one of its buckets. ` +
     'If they were lost, run "cask restore". Afterwards, or if that is intended, run "cask backup" once with --accept-loss'
   );
 }

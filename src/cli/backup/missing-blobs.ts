@@ -34,10 +34,10 @@ export interface MissingBlobsOptions {
 }
 
 /**
- * Adds the missing blobs that the target has to `listed`, unless an operator has deleted them or accepts their loss.
- * Returns how many blobs of the last snapshot are missing because of a clean-up.
+ * Adds the missing blobs that the target has to `listed`, unless an operator or a clean-up has deleted them, or the
+ * operator accepts their loss.
  */
-export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOptions): Promise<number> {
+export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOptions): Promise<void> {
   const { cask, target, snapshots, blobLists, contents, reported, acceptsLoss, onNote } = options;
   const missing = await savedBlobs(target, { snapshots, blobLists }, (key) => !listed.has(key));
   for (const key of reported) missing.insert(key);
@@ -49,15 +49,10 @@ export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOp
     const count = countBefore - missing.count;
     if (count > 0) onNote?.(`gave up ${formatCount(count, "lost blob")}, which only older snapshots may still have`);
   }
-  const collected = new KeyTable();
   for await (const answer of report(cask, missing.keys(), false)) {
     for (const key of answer.given_up) missing.delete(key);
-    for (const key of answer.collected ?? []) collected.insert(key);
   }
-  // Short-lived blobs, which only the blob lists have, must not excuse the absence of those in the snapshot.
-  const isCollected = (key: Key) => collected.has(key);
-  const collectedCount = collected.count && (await savedBlobs(target, { snapshots, blobLists: [] }, isCollected)).count;
-  if (missing.count === 0) return collectedCount;
+  if (missing.count === 0) return;
 
   let kept = 0;
   for (const key of missing.keys()) {
@@ -69,7 +64,6 @@ export async function keepMissingBlobs(listed: KeyTable, options: MissingBlobsOp
     `WARNING: the cluster can't read ${formatCount(missing.count, "blob")} stored by hash. ` +
       `The snapshot keeps ${kept} of them from earlier backups, and "cask restore" restores those`,
   );
-  return collectedCount;
 }
 
 /** Returns the wanted ones among the blobs of the newest intact snapshot, and of the blob lists that add to it. */

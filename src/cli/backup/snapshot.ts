@@ -63,8 +63,6 @@ export interface Header {
   readonly files: number;
   readonly bytes: number;
   readonly blobs: number;
-  /** How many blobs of the cluster's snapshots clean-ups have deleted so far. Their absence is no loss. */
-  readonly collectedBlobs?: number | undefined;
   /**
    * The number of noncurrent versions and delete markers. It is omitted unless the snapshot has these, version ids or
    * locks.

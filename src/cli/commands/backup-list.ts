@@ -178,6 +178,6 @@ async function timesOfLastChanges(
 }
 
 function completenessNote({ shrunk, partial, previous }: Record<"shrunk" | "partial" | "previous", unknown>): string {
-  if (shrunk) return `lacks many objects of ${previous}`;
+  if (shrunk) return `lacks many objects or blobs of ${previous}`;
   return partial ? "partial" : "";
 }

@@ -62,7 +62,7 @@ test("after a loss, all earlier snapshots stay until a person agrees, and the da
   for (const name of ["d", "e", "f"]) await site.put(`logs/${name}`);
   const after = await nights(site, 4);
   expect(await listSnapshots(target)).toEqual([...before, after[0], ...after.slice(2)]);
-  expect(site.notes.at(-2)).toContain(`lacks many objects of the snapshot ${before[1]}, or`);
+  expect(site.notes.at(-2)).toContain(`lacks many objects or blobs of the snapshot ${before[1]}, or`);
   expect(await notices()).toContain("--accept-loss");
   await expect(site.restore()).rejects.toThrow(
     `Choose:\n  --snapshot ${before[1]}  3 objects, 18 bytes, from this cluster: before the loss, with 2 of the missing\n  --snapshot ${after[3]}  4 objects`,
@@ -390,7 +390,13 @@ describe("a snapshot has shrunk", () => {
     ["half of the files", false, files("a", 4), files("a", 2)],
     ["more than half", true, files("a", 5, 0), files("a", 2, 0)],
     ["most bytes", true, files("a", 4, 9), files("a", 4, 4)],
-    ["most blobs", true, blobs("123"), blobs("145")],
+    ["most blobs", true, blobs("123"), blobs("1")],
+    ["most blobs, and few are new", true, blobs("12345"), blobs("16")],
+    ["most blobs, and as many are new", false, blobs("123"), blobs("145")],
+    ["most blobs, and as many objects are new", true, blobs("123"), [...files("a", 2), ...blobs("1")]],
+    ["9 blobs beside many objects", false, [...files("a", 200), ...blobs("123456789")], files("a", 200)],
+    ["10 blobs beside many objects", true, [...files("a", 200), ...blobs("0123456789")], files("a", 200)],
+    ["the few objects beside many blobs", true, [...files("a", 2), ...blobs("0123456789")], blobs("0123456789")],
     ["one of three blobs", false, blobs("123"), blobs("12")],
     ["a bucket of 99 files", false, [...files("a", 99), ...files("b", 200)], files("b", 200)],
     ["a bucket of 100 files", true, [...files("a", 100), ...files("b", 200)], files("b", 200)],

@@ -164,7 +164,7 @@ test("the list of snapshots needs no contents", async () => {
   await cask("backup TARGET");
   await rm(join(target, "contents"), { recursive: true });
   expect(await cask("backup list TARGET")).toMatch(
-    /^SNAPSHOT +CLUSTER +FILES +SIZE +BLOBS\n(\S+) +(\w{8}) +1 +3 bytes +0\n\S+ +\2 +0 +0 bytes +0 +lacks many objects of \1$/,
+    /^SNAPSHOT +CLUSTER +FILES +SIZE +BLOBS\n(\S+) +(\w{8}) +1 +3 bytes +0\n\S+ +\2 +0 +0 bytes +0 +lacks many objects or blobs of \1$/,
   );
 });
 

@@ -77,9 +77,9 @@ function aboutContents(
       'Remove CASK_BACKUP and any backup job from the clone. Then run "cask backup" once with --accept-loss.';
     notices.push(notice("warn", "backup_shrunk", summary, remedy));
   } else if (shrunk) {
-    const summary = `${subject} lacks many objects of an earlier one, which is therefore kept.`;
+    const summary = `${subject} lacks many objects or blobs of an earlier one, which is therefore kept.`;
     const remedy =
-      'If the objects were lost, run "cask restore". Afterwards, or if not, run "cask backup" once with --accept-loss.';
+      'If they were lost, run "cask restore". Afterwards, or if not, run "cask backup" once with --accept-loss.';
     notices.push(notice("warn", "backup_shrunk", summary, remedy));
   }
   if (problems > 0) {

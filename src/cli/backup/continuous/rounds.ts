@@ -373,7 +373,7 @@ export class Rounds {
     const losses = describeRollbacks(own).slice(-1);
     if (newest.shrunk && !lastLoss(own)?.rolledBackFrom) {
       losses.push(
-        `the cluster lacks many objects of the snapshot ${newest.previous}, so all states before the loss are kept. ` +
+        `the cluster lacks many objects or blobs of the snapshot ${newest.previous}, so all states before the loss are kept. ` +
           `To choose one to restore, run "${this.command("restore")}"`,
       );
     }

@@ -11,6 +11,9 @@ import type { BucketTotals, Header } from "../snapshot.ts";
 /** A bucket's loss below these amounts counts only toward the total, because small buckets come and go. */
 const BUCKET_MIN = { files: 100, bytes: 100e6 };
 
+/** The same for standalone blobs. It is lower, because no snapshot records their sizes, and a few may be large. */
+const BLOBS_MIN = { files: 10, bytes: Number.POSITIVE_INFINITY };
+
 /** Limits the size of a snapshot's first line. */
 const HEADER_BUCKETS_MAX_COUNT = 1_000;
 
@@ -68,13 +71,6 @@ export interface NewSnapshot {
   readonly lines: AsyncIterable<Saved>;
   readonly totals: Totals;
   readonly timeMs: number;
-  /** See `Header.collectedBlobs`. */
-  readonly collectedBlobs?: number | undefined;
-}
-
-/** Returns how many blobs of an earlier snapshot may be missing because of clean-ups. */
-export function collectedSince(before: Partial<Header>, now: NewSnapshot): number {
-  return Math.max(0, (now.collectedBlobs ?? 0) - (before.collectedBlobs ?? 0));
 }
 
 export interface Comparison {
@@ -106,21 +102,22 @@ export function mayHaveShrunk(
 /**
  * Compares by object key. Objects that have expired or were evicted do not count. New objects replace missing ones of
  * the same bucket, as when an application rotates its keys, and new buckets replace deleted ones. Otherwise, growth
- * hides no loss in another bucket. `collectedCount` missing blobs do not count either.
+ * hides no loss in another bucket. Standalone blobs count as one more bucket, whatever has deleted them, because a
+ * clean-up with a wrong list looks like any other.
  */
-export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot, collectedCount = 0): Promise<Comparison> {
+export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot): Promise<Comparison> {
   const current = new ListingCursor(versionsIn(now.lines));
   const settings = new Map<string, BucketSettings>();
   const losses = new Losses();
   const changes = new Losses();
   const bucketsBefore = new Map<string, Amount>();
   let isSameCluster = false;
-  let excusedCount = 0;
+  let blobsBeforeCount = 0;
   for await (const saved of before) {
     if (saved.kind === "bucket") settings.set(saved.bucket, saved.settings);
     if (saved.kind === "blob") {
       const nowBytes = now.totals.blobs.has(keyOfHex(saved.blob)) ? 0 : null;
-      if (nowBytes === null && excusedCount++ < collectedCount) continue;
+      blobsBeforeCount++;
       losses.add(BLOBS, 0, nowBytes);
       changes.add(BLOBS, 0, nowBytes);
     }
@@ -137,6 +134,7 @@ export async function compare(before: AsyncIterable<Saved>, now: NewSnapshot, co
   }
   const isIncomplete = losses.exceed(1 / 10);
   for (const [bucket, amount] of bucketsBefore) losses.limitToDecrease(bucket, amount, now.totals.buckets.get(bucket));
+  losses.limitToDecrease(BLOBS, { files: blobsBeforeCount, bytes: 0 }, { files: now.totals.blobs.count, bytes: 0 });
   const isSmaller = losses.exceed(1 / 10);
   const deleted = [...settings.keys()].filter((bucket) => !now.totals.buckets.has(bucket));
   const isNew = (bucket: string) => !settings.has(bucket) && !bucketsBefore.has(bucket);
@@ -236,7 +234,8 @@ class Losses {
   exceed(share: number): boolean {
     const isLarge = ({ before, lost }: ReturnType<typeof noLoss>, min: Amount) =>
       UNITS.some((unit) => lost[unit] >= min[unit] && lost[unit] > share * before[unit]);
-    return isLarge(this.all, NOTHING) || [...this.buckets.values()].some((each) => isLarge(each, BUCKET_MIN));
+    if (isLarge(this.all, NOTHING)) return true;
+    return [...this.buckets].some(([bucket, loss]) => isLarge(loss, bucket === BLOBS ? BLOBS_MIN : BUCKET_MIN));
   }
 }
 

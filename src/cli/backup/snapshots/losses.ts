@@ -5,7 +5,7 @@ import { quoted } from "../../../core/printable.ts";
 import { readSnapshot } from "../snapshot.ts";
 import type { Target } from "../targets/target.ts";
 import type { CatalogEntry } from "./catalog.ts";
-import { collectedSince, compare, mayHaveShrunk, type NewSnapshot } from "./comparison.ts";
+import { compare, mayHaveShrunk, type NewSnapshot } from "./comparison.ts";
 
 /** Returns the number of the last snapshot that was made with `--accept-loss`, even if it was pruned, or 0. */
 export function lastAcceptedNumber(own: readonly CatalogEntry[]): number {
@@ -59,15 +59,14 @@ export async function findMuchLarger(
 ): Promise<CatalogEntry | undefined> {
   for (const entry of sinceLastLoss(own).toReversed()) {
     if (entry.name !== suspect && !mayHaveShrunk(entry, now.totals)) continue;
-    if (await hasShrunkSince(target, entry, now).catch(ignoring("CORRUPT", "NOT_FOUND"))) return entry;
+    if (await hasShrunkSince(target, entry.name, now).catch(ignoring("CORRUPT", "NOT_FOUND"))) return entry;
   }
   return undefined;
 }
 
-async function hasShrunkSince(target: Target, before: CatalogEntry, now: NewSnapshot): Promise<boolean> {
-  const { name } = before;
+async function hasShrunkSince(target: Target, name: string, now: NewSnapshot): Promise<boolean> {
   for await (const _line of readSnapshot(target, name)); // verifies the checksum before any line is used
-  return (await compare(readSnapshot(target, name), now, collectedSince(before, now))).hasShrunk;
+  return (await compare(readSnapshot(target, name), now)).hasShrunk;
 }
 
 /** Returns the last snapshot that noticed a second writer, unless an operator has accepted that. */

@@ -8,7 +8,7 @@ import { type Header, readSnapshot, snapshotName } from "../snapshot.ts";
 import type { Target } from "../targets/target.ts";
 import { type CatalogEntry, hasGeneratedName, snapshotsOf } from "./catalog.ts";
 import { lastAdditionTo } from "./choice.ts";
-import { type Comparison, collectedSince, compare, type NewSnapshot } from "./comparison.ts";
+import { type Comparison, compare, type NewSnapshot } from "./comparison.ts";
 import { findMuchLarger, lastAcceptedNumber } from "./losses.ts";
 
 export interface NextSnapshot extends NewSnapshot {
@@ -58,7 +58,6 @@ export async function nextHeader(
     files: totals.files,
     bytes: totals.bytes,
     blobs: totals.blobs.count,
-    collectedBlobs: next.collectedBlobs || undefined,
     old: totals.hasVersions ? totals.old : undefined,
     encryptionKeys: keys.length > 0 ? keys.filter((id) => id !== CUSTOMER_KEY) : undefined,
   };
@@ -143,7 +142,7 @@ async function compareWithLast(
       const laterLists = withChanges ? listsAfter(previous, await listBlobLists(target)) : [];
       const { blobs } = await readBlobLists(target, laterLists);
       const state = { snapshot: previous.name, chain: await newestIntactChain(target, changes), blobs };
-      const comparison = await compare(readState(target, state), next, collectedSince(previous, next));
+      const comparison = await compare(readState(target, state), next);
       return { previous, lastChanges: lastAdditionTo({ changes, laterLists }), ...comparison };
     } catch (error) {
       if (!hasCode(error, "CORRUPT") && !hasCode(error, "NOT_FOUND")) throw error;

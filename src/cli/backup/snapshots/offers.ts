@@ -16,7 +16,7 @@ import { type Candidate, changesUntilOf } from "./choice.ts";
 import { Totals } from "./comparison.ts";
 import { findMuchLarger, sinceAccepted } from "./losses.ts";
 
-const LOSS = "the last saved state lacks many objects of an earlier one";
+const LOSS = "the last saved state lacks many objects or blobs of an earlier one";
 
 export class Offers {
   private readonly target: Target;
@@ -82,8 +82,7 @@ export class Offers {
       return reader;
     };
     try {
-      const collectedBlobs = own.find(({ name }) => name === state.snapshot)?.collectedBlobs;
-      const now = { lines: { [Symbol.asyncIterator]: open }, totals, collectedBlobs, timeMs: changeMs(last) };
+      const now = { lines: { [Symbol.asyncIterator]: open }, totals, timeMs: changeMs(last) };
       return (await findMuchLarger(this.target, own, now, state.snapshot)) !== undefined;
     } finally {
       for (const reader of readers) await reader.return(undefined);
