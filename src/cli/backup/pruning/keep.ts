@@ -58,7 +58,9 @@ export function removeOld(
       lock.check();
       await target.delete(path);
     };
-    // Snapshots go first, so that an interrupted removal leaves none whose contents are missing.
+    // A list that outlived its snapshot would pass for one of an earlier snapshot, and stay as long as that.
+    await forEachOf(old.blobLists.map(blobListPath), CONCURRENCY, remove);
+    // Snapshots go before contents, so that an interrupted removal leaves none whose contents are missing.
     for (const { name } of old.catalog) {
       await remove(snapshotPath(name));
       removed.snapshots++;
@@ -67,7 +69,6 @@ export function removeOld(
     await forEachOf([...old.changes.values()], CONCURRENCY, async (files) => {
       for (const file of files.toReversed()) await remove(changePath(file));
     });
-    await forEachOf(old.blobLists.map(blobListPath), CONCURRENCY, remove);
     await forEachOf(unreferencedContents(target, referenced, signal), CONCURRENCY, async ({ key, path }) => {
       if (released && !released.has(key)) return;
       const removeContent = async () => {

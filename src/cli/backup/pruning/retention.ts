@@ -57,6 +57,7 @@ interface RemovalPlan {
   readonly old: readonly string[];
   /** The snapshots that lose their change files, even if a rule keeps them. */
   readonly withOldChanges: readonly string[];
+  /** The lists that follow the `old` snapshots, and those of clusters whose snapshots are all deleted. */
   readonly oldBlobLists: readonly BlobList[];
 }
 
@@ -78,6 +79,8 @@ export interface PlanOptions {
  * - the new snapshot and the one before it, and whatever is younger than MIN_AGE_MS, in case a loss is not noticed yet;
  * - the snapshots of other clusters. A cluster that has lost all its disks is another cluster, and its first snapshot
  *   is empty.
+ *
+ * A blob list stays as long as the snapshot that it follows, because the next one lacks the blobs deleted meanwhile.
  *
  * Ages count from the date of the new snapshot, not from the present. So a backup that has not run for months does not
  * expire meanwhile. Once it runs again, though, the last snapshot from before that pause is old, and if no loss was
@@ -103,6 +106,14 @@ export function planRemoval(
   for (const { name, number } of own) if (loss && number <= loss.number) needed.add(name);
   const isRecent = (file: ChangeFile) => snapshotMs(last.name) - changeMs(file) < MIN_AGE_MS;
   for (const [name, files] of changes) if (files.some(isRecent)) needed.add(name);
+  const ownFolder = folderOf(last);
+  const ownLists = blobLists.filter(({ folder }) => folder === ownFolder);
+  const listsOf = listsBySnapshot(ownLists, own);
+  // The next snapshot dates the lists before it. Their own names stay in the future after a clock was ahead.
+  for (const [index, { name }] of own.entries()) {
+    const nextMs = snapshotMs((own[index + 1] ?? last).name);
+    if (listsOf.has(name) && snapshotMs(last.name) - nextMs < MIN_AGE_MS) needed.add(name);
+  }
   const old = expiredByRules(own, last, rules).filter((name) => !needed.has(name));
   const withOldChanges = own.map(({ name }) => name).filter((name) => changes.has(name) && !needed.has(name));
   if (last.isEmpty && old.length + withOldChanges.length > 0)
@@ -115,31 +126,21 @@ export function planRemoval(
       'snapshots of other clusters, or of lost disks, stay until you delete them; "cask backup list" shows them',
     );
   }
-  const oldBlobLists = dispensableLists(blobLists, catalog, last).filter((list) => !(loss && isIncludedIn(loss, list)));
-  return { old, withOldChanges, oldBlobLists };
+  const folders = new Set(catalog.map(folderOf));
+  const ofDeletedClusters = blobLists.filter(({ folder }) => !folders.has(folder));
+  const ofOldSnapshots = old.flatMap((name) => listsOf.get(name) ?? []);
+  return { old, withOldChanges, oldBlobLists: [...ofOldSnapshots, ...ofDeletedClusters] };
 }
 
 /**
- * Returns the lists that no state of the last two days needs, and those of clusters whose snapshots are all deleted.
- *
- * A state has the blobs of its snapshot, and of the lists that this snapshot does not include. The states of the last
- * two days build on the snapshots of these days, and on the newest one from before them. So no such state reads a list
- * that all of these snapshots include. An older snapshot that stays still has the blobs that it names itself.
+ * Groups a cluster's lists by the snapshot that they follow, which is the one before the first that includes them. A
+ * list whose snapshot is gone counts as one of the snapshot before that, or else of the oldest.
  */
-function dispensableLists(
-  lists: readonly BlobList[],
-  catalog: readonly CatalogEntry[],
-  last: CatalogEntry,
-): BlobList[] {
-  const own = snapshotsOf(last.cluster, catalog);
-  const oldestInUse = own.findLastIndex(
-    ({ name, number }) => number < last.number && snapshotMs(last.name) - snapshotMs(name) >= MIN_AGE_MS,
-  );
-  const inUse = own.slice(Math.max(0, oldestInUse));
-  const folders = new Set(catalog.map(folderOf));
-  return lists.filter(
-    (list) => !folders.has(list.folder) || [last, ...inUse].every((entry) => isIncludedIn(entry, list)),
-  );
+function listsBySnapshot(lists: readonly BlobList[], own: readonly CatalogEntry[]) {
+  return Map.groupBy(lists, (list) => {
+    const including = own.findIndex((entry) => isIncludedIn(entry, list));
+    return including === -1 ? own.at(-1)?.name : own[Math.max(0, including - 1)]?.name;
+  });
 }
 
 /**
