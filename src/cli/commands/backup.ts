@@ -171,7 +171,7 @@ export interface RestoreCommandOptions extends Options {
   readonly dryRun?: boolean;
 }
 
-interface RestoreSource {
+export interface RestoreSource {
   /** The backup's folder or S3 URL. */
   readonly from: string;
   /** BUCKET, BUCKET/PREFIX or a blob hash. Default: everything. */
@@ -204,10 +204,7 @@ export async function runRestore(
   if (newer > 0) lines.push(`kept ${newer} that are newer or differ in the cluster; --replace replaces them`);
   if (expired > 0) lines.push(`left out ${expired} that have expired; --expired restores them as new objects`);
   if (banned) lines.push(`${options.dryRun ? "would ban" : "banned"} ${formatCount(banned, "deleted blob")} again`);
-  if (deleted)
-    lines.push(
-      `left out ${formatCount(deleted, "blob")} that an operator has deleted; to restore one, lift its ban first`,
-    );
+  if (deleted) lines.push(describeBanned(deleted));
   if (problems > 0) lines.push(`NOT restored: ${problems} (see above)`);
   await terminal.result(result, lines);
   if (problems > 0) process.exitCode = 1;
@@ -250,10 +247,17 @@ export async function runExport(
 function choiceIn(terminal: Terminal, place: string | undefined, options: RestoreCommandOptions) {
   if (options.exact && !/.\/./s.test(place ?? ""))
     throw new CaskError("BAD_REQUEST", "--exact: name an object, such as docs/a.txt");
-  const onPlanned = options.dryRun
-    ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`)
-    : undefined;
+  const onPlanned = planPrinter(terminal, options);
   return { ...options, onPlanned, place, atMs: atMsIn(options), bytesPerSecond: rateIn(options) };
+}
+
+/** Returns `RestoreOptions.onPlanned`. */
+export function planPrinter(terminal: Terminal, { dryRun }: RestoreCommandOptions) {
+  return dryRun ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`) : undefined;
+}
+
+export function describeBanned(count: number): string {
+  return `left out ${formatCount(count, "blob")} that an operator has deleted; to restore one, lift its ban first`;
 }
 
 export function atMsIn({ at }: Pick<RestoreCommandOptions, "at">): number | undefined {
@@ -276,7 +280,7 @@ function intervalIn({ every }: BackupCommandOptions): number | null | undefined 
   throw new CaskError("BAD_REQUEST", `--every ${every}: expected hours or days, such as 6h or 1d, or never`);
 }
 
-function rateIn({ rate }: Options): number {
+export function rateIn({ rate }: Options): number {
   const bytesPerSecond = parseMegabyteRate(rate);
   if (bytesPerSecond > 0) return bytesPerSecond;
   throw new CaskError("BAD_REQUEST", `--rate ${rate}: expected a number of megabytes per second`);

@@ -369,6 +369,7 @@ function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Env
       "--keys",
       "also restore missing access keys and policies, in their own cluster even removed ones; only list those that differ or are new",
     )
+    .option("--list <file>", "restore only the blobs with these hashes, one on each line; - reads standard input")
     .option("--replace", "replace newer objects and settings in the cluster")
     .option(
       "--rollback-access",
@@ -378,7 +379,10 @@ function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Env
     .action(async (from, place, given) => {
       const { runExport, runRestore } = await backupCommands();
       const options = { ...given, ...targetAccessIn(env, terminal()) };
-      if (options.to !== undefined) await runExport(env, terminal(), { from, place }, options);
+      if (options.list !== undefined) {
+        const { runListRestore } = await import("./backup-restore-list.ts");
+        await runListRestore(admin(), terminal(), { from, place }, options);
+      } else if (options.to !== undefined) await runExport(env, terminal(), { from, place }, options);
       else await runRestore(admin(), terminal(), { from, place }, options);
     });
 }

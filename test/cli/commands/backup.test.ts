@@ -11,6 +11,16 @@ test.each([
   ["restore none --to out --keys", "--keys is not for --to"],
   ["restore none --to out --expired", "--expired is not for --to"],
   ["restore none --to s3://other", "expected a folder"],
+  ["restore none docs/ --list used.txt", "--list names what to restore, so leave out docs/"],
+  ["restore none --list used.txt --at now", "--at is not for --list"],
+  ["restore none --list used.txt --snapshot 2026", "--snapshot is not for --list"],
+  ["restore none --list used.txt --exact", "--exact is not for --list"],
+  ["restore none --list used.txt --expired", "--expired is not for --list"],
+  ["restore none --list used.txt --keys", "--keys is not for --list"],
+  ["restore none --list used.txt --replace", "--replace is not for --list"],
+  ["restore none --list used.txt --rollback-access", "--rollback-access is not for --list"],
+  ["restore none --list used.txt --to out", "--to is not for --list"],
+  ["restore none --list no-such-list.txt", "can't read no-such-list.txt"],
 ])("refuses cask %s", async (line, message) => {
   await expect(program({}).parseAsync(line.split(" "), { from: "user" })).rejects.toThrow(message);
 });

@@ -60,7 +60,7 @@ export async function restoreLines(run: RestoreRun, lines: AsyncIterable<Saved>,
 }
 
 /** Steps start in the order of the state, and run concurrently. */
-async function runSteps(run: RestoreRun, steps: AsyncIterable<Step>): Promise<void> {
+export async function runSteps(run: RestoreRun, steps: AsyncIterable<Step>): Promise<void> {
   const weightOf = ({ sizeBytes = Number.POSITIVE_INFINITY }: Step) => weightOfSize(sizeBytes);
   for await (const outcomes of inOrder(steps, CONCURRENCY, (step) => step.run(), weightOf)) {
     for (const outcome of [outcomes].flat()) run.counts[outcome]++;

@@ -6,6 +6,7 @@ import { type ChangeFile, changeMs, isComplete, listAllChanges } from "../change
 import { readState, type SavedState } from "../changes/saved-state.ts";
 import { DamagedFile } from "../line-file.ts";
 import { isVersion, type Saved } from "../lines.ts";
+import { MIN_AGE_MS } from "../pruning/retention.ts";
 import { snapshotMs, snapshotPath } from "../snapshot.ts";
 import type { Target } from "../targets/target.ts";
 import { optionsOf } from "../timeline/timeline.ts";
@@ -76,6 +77,7 @@ export async function findSnapshot<T>(target: Target, query: SnapshotQuery<T>): 
       noteSkipped(entry, candidates, query);
       noteCaveats(catalog.find(({ name }) => name === entry.name) ?? entry, catalog, ownCluster, query);
       const changesUntil = changesUntilOf({ ...entry, changes: chain });
+      if (chain.length === 0 && changesUntil) noteOnlyBlobs(entry, catalog, query);
       return { name: entry.name, changesUntil, lines, state, catalog, ownCluster };
     } catch (error) {
       // Only damage justifies older data. After any other error, the snapshot may be intact.
@@ -163,7 +165,7 @@ async function readChosen<T>(
 }
 
 /** An exact name wins. Snapshots that a person has copied or renamed match a prefix only if no others do. */
-export function matchingName(catalog: readonly CatalogEntry[], wanted: string): CatalogEntry[] {
+function matchingName(catalog: readonly CatalogEntry[], wanted: string): CatalogEntry[] {
   const exact = catalog.filter(({ name }) => name === wanted);
   if (exact.length > 0) return exact;
   const matches = catalog.filter(({ name }) => name.startsWith(wanted));
@@ -178,6 +180,13 @@ function noteSkipped(chosen: Candidate, candidates: readonly Candidate[], { onNo
   if (!emptied) return;
   const options = optionsOf({ snapshot: emptied.name, at: changesUntilOf(emptied) });
   onNote(`for the access keys, policies and buckets that were added later, also restore with --keys ${options}`);
+}
+
+/** Blob lists outlast change files, so the time of an old state may say nothing about its objects. */
+function noteOnlyBlobs(chosen: Candidate, catalog: readonly CatalogEntry[], { onNote }: SnapshotQuery<unknown>): void {
+  const newest = snapshotsOf(chosen.cluster, catalog).at(-1);
+  if (!newest || stateMsOf(newest) - stateMsOf(chosen) < MIN_AGE_MS) return;
+  onNote(`this state adds only blobs to ${chosen.name}, so its objects are those of that snapshot`);
 }
 
 /** Tells the operator why the chosen snapshot may not have everything that they expect. */

@@ -17,6 +17,7 @@ import { Totals } from "./comparison.ts";
 import { findMuchLarger, sinceAccepted } from "./losses.ts";
 
 const LOSS = "the last saved state lacks many objects or blobs of an earlier one";
+const LIST_ADVICE = "To bring back only the blobs that are still in use, give a list of their hashes with --list.";
 
 export class Offers {
   private readonly target: Target;
@@ -35,7 +36,10 @@ export class Offers {
    */
   async assertNoLoss(entry: Candidate, state: SavedState, totals: Totals | undefined): Promise<void> {
     const history = await this.historyIfLost(entry, state, totals);
-    if (history) throw question(LOSS, this.describeLoss(entry, history));
+    if (!history) return;
+    const blobsNow = history.points.at(-1)?.blobs ?? 0;
+    const lacksBlobs = history.beforeLoss.some(({ point }) => point.blobs > blobsNow);
+    throw question(LOSS, this.describeLoss(entry, history), lacksBlobs ? [LIST_ADVICE] : []);
   }
 
   /**
@@ -134,10 +138,11 @@ async function totalsOf(target: Target, state: SavedState): Promise<Totals> {
   return totals;
 }
 
-function question(reason: string, choices: readonly string[]): CaskError {
+function question(reason: string, choices: readonly string[], moreAdvice: readonly string[] = []): CaskError {
   const advice = [
     "Choose one cluster. If you need several of its states, restore them in this order.",
     '"cask backup list" takes these options too, and shows all restore points with --points.',
+    ...moreAdvice,
   ];
   return new MultilineError(
     "PRECONDITION_FAILED",
