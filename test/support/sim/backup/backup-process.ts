@@ -2,6 +2,7 @@ import { buffer } from "node:stream/consumers";
 import { LineAndBytes } from "../../../../src/api/http/transfer/line-and-bytes.ts";
 import { clusterState, noteState, restoreLine } from "../../../../src/api/main/operators/backup.ts";
 import { listingLines } from "../../../../src/api/main/operators/backup-lines.ts";
+import { pathTo } from "../../../../src/api/schemas/routes.ts";
 import type { OperatorContext } from "../../../../src/api/serving/context.ts";
 import { type BackupOptions, backUp } from "../../../../src/cli/backup/back-up.ts";
 import { CHORE_WAIT_MS } from "../../../../src/cli/backup/continuous/chore.ts";
@@ -124,9 +125,10 @@ export class BackupProcess {
         lostBlobs: { noteWitnessed: async () => undefined },
       };
       const context = { ...node, ...more } as unknown as OperatorContext;
-      if (pathname === "/blobs/missing/") {
-        this.missingBlobs.push(...JSON.parse(String(body)).keys);
-        return Response.json({ given_up: [] });
+      if (pathname === pathTo("blobs-missing")) {
+        const keys: Key[] = JSON.parse(String(body)).keys;
+        this.missingBlobs.push(...keys);
+        return Response.json({ given_up: keys.filter((key) => this.site.collected.has(key)) });
       }
       if (body && pathname === "/backup/") {
         await restoreLine(context, new LineAndBytes(streamOf(body)), new AbortController().signal);

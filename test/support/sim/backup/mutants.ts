@@ -135,7 +135,27 @@ export const BACKUP_MUTANTS = [
     name: "backup-prunes-lists-before-loss",
     what: "the blob lists from before a loss are pruned",
     hunter: "backup",
-    edits: [{ file: "src/cli/backup/pruning/retention.ts", from: "loss && isIncludedIn(loss, list)", to: "false" }],
+    test: "test/cli/backup/clean-up",
+    edits: [
+      {
+        file: "src/cli/backup/pruning/retention.ts",
+        from: "old.flatMap((name) => listsOf",
+        to: "expiredByRules(own, last, rules).flatMap((name) => listsOf",
+      },
+    ],
+  },
+  {
+    name: "backup-prunes-lists-early",
+    what: "a blob list goes although its snapshot stays",
+    hunter: "backup",
+    test: "test/cli/backup/clean-up",
+    edits: [
+      {
+        file: "src/cli/backup/pruning/retention.ts",
+        from: "own[Math.max(0, including - 1)]",
+        to: "own[including]",
+      },
+    ],
   },
   {
     name: "backup-misses-slow-loss",

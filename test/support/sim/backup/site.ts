@@ -1,5 +1,6 @@
 import type { Clock } from "../../../../src/core/async/clock.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
+import type { Key } from "../../../../src/core/key.ts";
 import { Seals } from "../../../../src/model/iam/seal.ts";
 import { buildAccess } from "../../../../src/server/node/access.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
@@ -26,6 +27,8 @@ export type Node = NodeRun & ReturnType<typeof buildAccess>;
  */
 export class Site {
   readonly cluster: SimCluster;
+  /** The blobs that a clean-up has deleted. A node tells a backup that these are not lost. */
+  readonly collected = new Set<Key>();
   private readonly random: SeededRandom;
   private lastRequest: Promise<unknown> = Promise.resolve();
   private gossipedMs = 0;
