@@ -253,7 +253,13 @@ function choiceIn(terminal: Terminal, place: string | undefined, options: Restor
 
 /** Returns `RestoreOptions.onPlanned`. */
 export function planPrinter(terminal: Terminal, { dryRun }: RestoreCommandOptions) {
-  return dryRun ? (what: string) => terminal.result({ would_restore: what }, `would restore ${what}`) : undefined;
+  if (!dryRun) return undefined;
+  // The concurrent steps take turns. If all waited for a full pipe at once, Node.js would warn of a listener leak.
+  let printed = Promise.resolve();
+  return (what: string) => {
+    printed = printed.then(() => terminal.result({ would_restore: what }, `would restore ${what}`));
+    return printed;
+  };
 }
 
 export function describeBanned(count: number): string {

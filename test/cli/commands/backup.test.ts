@@ -1,4 +1,20 @@
+import { planPrinter } from "../../../src/cli/commands/backup.ts";
 import { program } from "../../../src/cli/commands/program.ts";
+import type { Terminal } from "../../../src/cli/commands/terminal.ts";
+import { settle } from "../../support/fakes/manual-clock.ts";
+import { stub } from "../../support/fakes/stub.ts";
+
+test("a dry run prints no further line while it waits for a full pipe", async () => {
+  const drained = Promise.withResolvers<void>();
+  const result = jest.fn((_json: object, _text: unknown) => drained.promise);
+  const print = planPrinter(stub<Terminal>({ result }), { rate: "1", dryRun: true });
+  const printing = Promise.all([print?.("a"), print?.("b")]);
+  await settle();
+  expect(result).toHaveBeenCalledTimes(1);
+  drained.resolve();
+  await printing;
+  expect(result.mock.calls.map(([, text]) => text)).toEqual(["would restore a", "would restore b"]);
+});
 
 test.each([
   ["backup check none --rate 0", "--rate 0: expected"],
