@@ -1,4 +1,4 @@
-import type { FormerBlobState } from "../../model/objects/standalone/deleted-blobs.ts";
+import type { FormerBlobState } from "../../model/objects/standalone/bans.ts";
 
 /** The versions in a place, without delete markers. */
 export interface PlaceContents {

@@ -33,7 +33,7 @@ import { type ContentObserver, copyOf, type NewObject } from "./new-object.ts";
 import { ObjectContent } from "./object-content.ts";
 import { Reencryption } from "./reencrypt.ts";
 import type { Uses } from "./services.ts";
-import { DeletedBlobs } from "./standalone/deleted-blobs.ts";
+import { Bans } from "./standalone/bans.ts";
 import { type StoredObject, Uploads, type UploadsOptions } from "./uploads.ts";
 import { History } from "./versions/history.ts";
 import { LostData } from "./versions/lost-data.ts";
@@ -69,7 +69,7 @@ export class Objects {
   /** What this node knows about buckets. Requests about them use `bucketRequests`. */
   readonly buckets: Buckets;
   readonly bucketRequests: BucketRequests;
-  readonly deletedBlobs: DeletedBlobs;
+  readonly bans: Bans;
   readonly placePurges: PlacePurges;
   readonly backups: Backups;
   readonly history: History;
@@ -106,8 +106,8 @@ export class Objects {
     this.importedVersions = new ImportedVersions({ ...options, claims: this.importedBuckets });
     this.reencryption = new Reencryption(options);
     this.lostData = new LostData({ ...options, reencryption: this.reencryption });
-    this.deletedBlobs = new DeletedBlobs(options);
-    this.placePurges = new PlacePurges({ ...options, deletedBlobs: this.deletedBlobs });
+    this.bans = new Bans(options);
+    this.placePurges = new PlacePurges({ ...options, bans: this.bans });
     this.backups = new Backups(options.metastore);
     const expiry = new Expiry(options.buckets, options.metastore.clock);
     this.lookup = new Lookup({ ...options, expiry });

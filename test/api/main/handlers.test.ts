@@ -73,7 +73,7 @@ describe.each([
       close,
       sent,
       done: getBlob(
-        stub({ get, objects: { deletedBlobs: { assertAllowed } }, access: { mayEverybody: () => true } }),
+        stub({ get, objects: { bans: { assertAllowed } }, access: { mayEverybody: () => true } }),
         request(method, headers),
         res,
         KEY,

@@ -37,15 +37,15 @@ describe.each<Change>([
   },
   {
     name: "deleting a blob",
-    prepare: ({ objects }) => objects.deletedBlobs.allow(HASH),
-    make: ({ objects }) => objects.deletedBlobs.add(HASH),
-    isKnownTo: ({ objects }) => objects.deletedBlobs.has(HASH),
+    prepare: ({ objects }) => objects.bans.allow(HASH),
+    make: ({ objects }) => objects.bans.add(HASH),
+    isKnownTo: ({ objects }) => objects.bans.has(HASH),
   },
   {
     name: "allowing a blob",
-    prepare: ({ objects }) => objects.deletedBlobs.add(HASH),
-    make: ({ objects }) => objects.deletedBlobs.allow(HASH),
-    isKnownTo: ({ objects }) => !objects.deletedBlobs.has(HASH),
+    prepare: ({ objects }) => objects.bans.add(HASH),
+    make: ({ objects }) => objects.bans.allow(HASH),
+    isKnownTo: ({ objects }) => !objects.bans.has(HASH),
   },
   {
     name: "a purge",
@@ -174,7 +174,7 @@ test("deleting a blob and purging start the garbage collector at once", async ()
   const worker = a.workers.find(({ name }) => name === "removal")!;
   worker.start();
   await idle();
-  await a.objects.deletedBlobs.add(HASH);
+  await a.objects.bans.add(HASH);
   await idle();
   expect(blobs.size).toBe(1);
   await a.objects.history.purgeDeleted();
@@ -185,16 +185,16 @@ test("deleting a blob and purging start the garbage collector at once", async ()
 
 test("a node that is out of date asks a peer whether a blob was deleted", async () => {
   const { a } = await openObjectNodes();
-  const { deletedBlobs } = a.objects;
+  const { bans } = a.objects;
   const askPeers = jest.spyOn(a.replicator, "askPeers").mockResolvedValue(stub({ files: [{}] }));
-  expect(deletedBlobs.mayHave(HASH)).toBe(false);
-  await deletedBlobs.assertAllowed(HASH);
+  expect(bans.mayHave(HASH)).toBe(false);
+  await bans.assertAllowed(HASH);
   jest.spyOn(a.replicator, "mayBeNewer").mockImplementation((_bucket, name) => name === `blobs/${HASH}`);
-  expect(deletedBlobs.mayHave(HASH)).toBe(true);
-  await expect(deletedBlobs.assertAllowed(HASH)).rejects.toMatchObject({ code: "DELETED" });
+  expect(bans.mayHave(HASH)).toBe(true);
+  await expect(bans.assertAllowed(HASH)).rejects.toMatchObject({ code: "DELETED" });
   expect(askPeers.mock.lastCall).toMatchObject([{ kind: "file", prefix: `blobs/${HASH}`, limit: 1 }]);
   askPeers.mockResolvedValue(stub({ files: [] }));
-  await deletedBlobs.assertAllowed(HASH);
+  await bans.assertAllowed(HASH);
   askPeers.mockResolvedValue(null);
-  await deletedBlobs.assertAllowed(HASH);
+  await bans.assertAllowed(HASH);
 });

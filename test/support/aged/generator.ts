@@ -6,7 +6,7 @@
 import { hash } from "node:crypto";
 import { DAY_MS } from "../../../src/core/limits.ts";
 import { GONE, LIVE, NONCURRENT } from "../../../src/model/metadata/store/format/stored-row.ts";
-import { DELETED_BLOBS } from "../../../src/model/metadata/store/gc.ts";
+import { BANS } from "../../../src/model/metadata/store/gc.ts";
 import { raise } from "../../../src/model/metadata/store/registers.ts";
 import { raiseHorizon } from "../../../src/model/metadata/store/versions/horizons.ts";
 import { dropAll, inBulk, PastWriter } from "./past-writer.ts";
@@ -70,7 +70,7 @@ export function addObjects(dataFolder: string, shape: Shape): void {
     for (const bucket of buckets) createBucket(past, bucket, daysAgo(365));
     past.record(`bucket-versioning/${BUCKETS.versioned}`, { settings: JSON.stringify({ versioning: "Enabled" }) });
     for (const bucket of smallBuckets) past.put(bucket, "readme");
-    for (let i = 0; i < shape.banCount; i++) past.record(`${DELETED_BLOBS.prefix}sha1:${hash("sha1", `ban ${i}`)}`, {});
+    for (let i = 0; i < shape.banCount; i++) past.record(`${BANS.prefix}sha1:${hash("sha1", `ban ${i}`)}`, {});
 
     past.spread(shape.objectCount, daysAgo(364), daysAgo(2));
     for (let i = 0; i < shape.objectCount; i++) past.put(BUCKETS.large, objectKeyAt(i));

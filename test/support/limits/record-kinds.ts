@@ -218,7 +218,7 @@ const OBJECT_KINDS = [
   kind("open uploads with a quota", 200, [], uploadWithPart, (server) => server.api("PUT /files/docs/", HUGE_QUOTA)),
   parts("parts", { quota_bytes: null }),
   parts("parts with a quota", HUGE_QUOTA),
-  kind("deleted blobs", 200, ["DELETED_BLOBS"], deleteBlob),
+  kind("deleted blobs", 200, ["BANS"], deleteBlob),
   kind("purged places", 100, ["PURGED_PLACES"], (server, number) =>
     server.api(`DELETE /files/?deleted&place=docs/${number}`),
   ),

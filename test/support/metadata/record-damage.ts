@@ -13,11 +13,11 @@ import { StoredKeys } from "../../../src/model/iam/stored-keys.ts";
 import { StoredPolicies } from "../../../src/model/iam/stored-policies.ts";
 import { collection } from "../../../src/model/metadata/collection.ts";
 import { MetadataAntiEntropy } from "../../../src/model/metadata/replication/anti-entropy.ts";
-import { DELETED_BLOBS } from "../../../src/model/metadata/store/gc.ts";
+import { BANS } from "../../../src/model/metadata/store/gc.ts";
 import { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
 import { openTable } from "../../../src/model/metadata/store/table.ts";
 import { Backups } from "../../../src/model/objects/gc/backups.ts";
-import { DeletedBlobs } from "../../../src/model/objects/standalone/deleted-blobs.ts";
+import { Bans } from "../../../src/model/objects/standalone/bans.ts";
 import { allow, deny, forEverybody, policy } from "../access/policies.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
@@ -101,7 +101,7 @@ export async function nodeWithRecords(): Promise<RecordNode> {
   await stored.add({ name: "analyst", right: "read", buckets: ["lake"], policies: ["limits"] }, "secret-of-analyst");
   await stored.add({ name: "app", right: "read", buckets: [], policies: ["readwrite"] }, "secret-of-app");
   await stored.add({ name: "former", right: "write", buckets: null, isDisabled: true }, "secret-of-former");
-  await metastore.records.put(DELETED_BLOBS, BLOB, {});
+  await metastore.records.put(BANS, BLOB, {});
   await metastore.records.put(collection("encryption-of-all", {}), "", {});
   await metastore.records.delete(collection("bucket-policy/", {}), "locked");
   await metastore.write("saveProgress", "sent", { source: "lake", target: "hook" }, { cursor: { first: 1 } });
@@ -126,7 +126,7 @@ export async function allowedRequests({ access, buckets, parts }: RecordNode): P
   const requests: Record<string, () => unknown> = {
     "exceed the quota": () => buckets.checkQuota({ bucket: "lake", name: "a" }, 6),
     "store plaintext": () => new KeySelector(parts).assertOptional("lake"),
-    "store a deleted blob": () => new DeletedBlobs(parts).assertAllowed(BLOB),
+    "store a deleted blob": () => new Bans(parts).assertAllowed(BLOB),
   };
   for (const who of ["", "boss", "analyst", "app", "former"]) {
     const req = { headers: who ? { authorization: `Bearer secret-of-${who}` } : {} };

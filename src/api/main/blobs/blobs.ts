@@ -38,8 +38,8 @@ async function deleteBlob(context: BlobContext, req: Request, res: Response): Pr
   const key = parseKey(req.params["key"] as string);
   authorize(context, req, {});
   const isLifted = req.query["lift"] !== undefined;
-  const { deletedBlobs } = context.objects;
-  const outcome = isLifted ? { nodes: await deletedBlobs.allow(key) } : await deletedBlobs.add(key, closeSignal(res));
+  const { bans } = context.objects;
+  const outcome = isLifted ? { nodes: await bans.allow(key) } : await bans.add(key, closeSignal(res));
   context.log.warn({ key }, `an operator ${isLifted ? "allowed" : "deleted"} ${key}`);
   sendJson(res, 200, { key, deleted: !isLifted, ...outcome } satisfies BlobDeletionAnswer);
 }

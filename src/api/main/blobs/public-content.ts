@@ -13,7 +13,7 @@ export const READING_BLOBS = { action: "cask:ReadBlob", bucket: null } as const;
  * footer, and are subject to their bucket's access. For a blob that may have been deleted, `publicContent` must decide.
  */
 export function mayServeAtOnce({ objects }: Pick<BlobContext, "objects">, key: Key, bytes: Buffer): boolean {
-  return !endsWithFooter(bytes) && !objects.deletedBlobs.mayHave(key);
+  return !endsWithFooter(bytes) && !objects.bans.mayHave(key);
 }
 
 /** Clients can't fetch blobs that belong to objects, or that were deleted by their hash. */
@@ -25,15 +25,15 @@ export function publicContent(context: BlobContext, key: Key, isRange: boolean):
       return opened && mayServeAtOnce(context, key, opened.bytes) ? opened : null;
     },
     async open(signal) {
-      await objects.deletedBlobs.assertAllowed(key);
+      await objects.bans.assertAllowed(key);
       return refuseObjectData(key, await get.open(key, signal));
     },
     async openRange(sizeBytes, range, signal) {
-      await objects.deletedBlobs.assertAllowed(key);
+      await objects.bans.assertAllowed(key);
       return refuseObjectData(key, await get.openRange(key, sizeBytes, range, signal));
     },
     async size(signal) {
-      await objects.deletedBlobs.assertAllowed(key);
+      await objects.bans.assertAllowed(key);
       const sizeBytes = isRange ? await get.size(key, signal) : 0;
       if (!isSmall(sizeBytes)) return sizeBytes; // `openRange` refuses it
       const opened = await refuseObjectData(key, await get.open(key, signal));

@@ -164,7 +164,7 @@ export async function restoreLine(
   } else if (given["settings"] !== undefined) {
     await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
   } else if (given["bans"] !== undefined) {
-    await objects.deletedBlobs.restore(parseHasRequest(fieldsOf(given["bans"])), signal);
+    await objects.bans.restore(parseHasRequest(fieldsOf(given["bans"])), signal);
   } else if (given["isFromMinio"] === true) {
     await objects.bucketRequests.setMinioOrigin();
   } else if (given["accessKey"] !== undefined) {

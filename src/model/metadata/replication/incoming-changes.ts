@@ -6,7 +6,7 @@ import type { ChangesEnd, ChangesPart, VersionRecord } from "../../../dht/peer/r
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { beginsBacklog } from "../store/backlog/backlog.ts";
 import { SIDECARS } from "../store/format/predicates.ts";
-import { DELETED_BLOBS } from "../store/gc.ts";
+import { BANS } from "../store/gc.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { catchingUp } from "../store/sqlite-file.ts";
 import { LAST_PLACE_PURGE, LAST_PURGE } from "../store/versions/horizons.ts";
@@ -199,7 +199,7 @@ export class IncomingChanges {
 function isRemoval({ bucket, name, state }: VersionRecord): boolean {
   const isEndedSidecar = state === "gone" && name.startsWith(SIDECARS);
   const isPurge = name === LAST_PURGE.prefix || name === LAST_PLACE_PURGE.prefix;
-  return bucket === SYSTEM_BUCKET && (isEndedSidecar || name.startsWith(DELETED_BLOBS.prefix) || isPurge);
+  return bucket === SYSTEM_BUCKET && (isEndedSidecar || name.startsWith(BANS.prefix) || isPurge);
 }
 
 function isOfDisk(error: unknown): boolean {

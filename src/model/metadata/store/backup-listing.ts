@@ -8,7 +8,7 @@ import { SYSTEM_BUCKET } from "../object-version.ts";
 import { decodeVersion } from "./format/codec.ts";
 import { IS_VERSION } from "./format/predicates.ts";
 import { OPEN, type VersionRow } from "./format/stored-row.ts";
-import { changedBanRows, DELETED_BLOBS, deletedByKey } from "./gc.ts";
+import { BANS, bannedBlobs, changedBanRows } from "./gc.ts";
 import { currentVersions, find, NONCURRENT_OF_KEY, type SavedVersion } from "./lists.ts";
 import { readRecord } from "./record-rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
@@ -57,7 +57,7 @@ export function listForBackup(db: SqliteFile, query: BackupQuery): Generator<Bac
     else for (const version of currentVersions(db, withNoncurrent)) yield version && { version };
     if (!withBans) return;
     if (since) yield* changedBans(db, since);
-    else for (const ban of deletedByKey(db)) yield { ban };
+    else for (const ban of bannedBlobs(db)) yield { ban };
   }
   return db.atOneMoment(items());
 }
@@ -100,8 +100,8 @@ function* changedObjects(db: SqliteFile, position: Vector): Generator<BackupItem
 function* changedBans(db: SqliteFile, position: Vector): Generator<BackupItem> {
   for (const rows of changedBanRows(db, position)) {
     for (const { name } of rows) {
-      const ban = name.slice(DELETED_BLOBS.prefix.length) as Key;
-      const { state } = readRecord(db, DELETED_BLOBS, ban);
+      const ban = name.slice(BANS.prefix.length) as Key;
+      const { state } = readRecord(db, BANS, ban);
       if (state === "present") yield { ban };
       if (state === "absent") yield { ban, isLifted: true };
     }

@@ -42,8 +42,8 @@ import type { EndedEntry } from "./versions/purged-places.ts";
 /** A row is purged this long after its data is due, so that every node has removed the data by then. */
 export const PURGE_AFTER_MS = 86_400_000;
 
-/** Blobs that an operator has deleted, by their hashes. */
-export const DELETED_BLOBS = collection("blobs/", {});
+/** The blobs that an operator has banned, by their hashes. */
+export const BANS = collection("blobs/", {});
 
 /**
  * Leftovers have a horizon, like a bucket of this name, so that all nodes follow the first one that removes them. A
@@ -270,7 +270,7 @@ function lastEndMs(rows: readonly VersionRow[]): number {
 }
 
 /** Marks a row's blobs as deleted. Call it before dropping or overwriting a row whose data may still exist. */
-export function noteDeletedBlobs(db: SqliteFile, id: string): void {
+export function noteCollectedBlobs(db: SqliteFile, id: string): void {
   const row = rowOf(db, id);
   if (row && row.removed === 0) noteBlobsOf(db, withIntactParts(row));
 }
@@ -320,16 +320,16 @@ function dropHashes(db: SqliteFile, part: VersionRow): void {
 }
 
 /** Returns the first hash of a garbage-collected blob from `from` on. It skips those that the disk has garbled. */
-export function nextDeletedBlob(db: SqliteFile, from: string): Key | undefined {
+export function nextCollectedBlob(db: SqliteFile, from: string): Key | undefined {
   const next = "SELECT key FROM deleted_blobs WHERE key >= ? ORDER BY key LIMIT 1";
   const found = db.getColumns<[string]>(next, from)?.[0];
   if (found === undefined || isKey(found)) return found;
-  return found >= from ? nextDeletedBlob(db, `${found}\0`) : undefined;
+  return found >= from ? nextCollectedBlob(db, `${found}\0`) : undefined;
 }
 
 /** False if `isDeleted` is false for all blobs. */
 export function hasDeletedBlobs(db: SqliteFile): boolean {
-  return db.get("SELECT key FROM deleted_blobs WHERE key > '' LIMIT 1") !== undefined || !deletedByKey(db).next().done;
+  return db.get("SELECT key FROM deleted_blobs WHERE key > '' LIMIT 1") !== undefined || !bannedBlobs(db).next().done;
 }
 
 /** Whether `forgetOldDeletions` has anything to do. */
@@ -344,7 +344,7 @@ export function forgetOldDeletions(db: SqliteFile, nowMs: number, limit: number)
   removeTombstonesBefore(db, beforeMs, limit);
 }
 
-/** Yields those of `deletedByKey` that have changed after a position, and null after each batch of changes. */
+/** Yields those of `bannedBlobs` that have changed after a position, and null after each batch of changes. */
 export function* bansSince(db: SqliteFile, position: Vector): Generator<Key | null> {
   for (const rows of changedBanRows(db, position)) {
     yield* bansAmong(db, rows);
@@ -356,7 +356,7 @@ export function* bansSince(db: SqliteFile, position: Vector): Generator<Key | nu
 export function* changedBanRows(db: SqliteFile, position: Vector): Generator<{ readonly name: string }[]> {
   const changedBans = `SELECT name FROM versions INDEXED BY changes
     WHERE series = (SELECT id FROM series WHERE name = ?) AND number > ? AND number <= ?
-      AND bucket = '${SYSTEM_BUCKET}' AND name GLOB '${DELETED_BLOBS.prefix}*'`;
+      AND bucket = '${SYSTEM_BUCKET}' AND name GLOB '${BANS.prefix}*'`;
   const { since, seen } = vectorsFor(db, position);
   for (const [series, newest] of Object.entries(seen)) {
     for (let last = since[series] ?? 0; last < newest; last += BATCH_COUNT) {
@@ -366,14 +366,14 @@ export function* changedBanRows(db: SqliteFile, position: Vector): Generator<{ r
 }
 
 function* bansAmong(db: SqliteFile, rows: readonly { readonly name: string }[]): Generator<Key> {
-  const hashes = rows.map(({ name }) => name.slice(DELETED_BLOBS.prefix.length) as Key);
-  for (const blobHash of hashes) if (readRecord(db, DELETED_BLOBS, blobHash).state === "present") yield blobHash;
+  const hashes = rows.map(({ name }) => name.slice(BANS.prefix.length) as Key);
+  for (const blobHash of hashes) if (readRecord(db, BANS, blobHash).state === "present") yield blobHash;
 }
 
-/** Blobs that an operator deleted. The pages are small, because `hasDeletedBlobs` only looks for the first. */
-export function* deletedByKey(db: SqliteFile): Generator<Key> {
+/** The blobs that an operator has banned. The pages are small, because `hasDeletedBlobs` only looks for the first. */
+export function* bannedBlobs(db: SqliteFile): Generator<Key> {
   for (let next: string | null = ""; next !== null;) {
-    const page = list(db, SYSTEM_BUCKET, { prefix: DELETED_BLOBS.prefix, from: next, limit: 20 });
+    const page = list(db, SYSTEM_BUCKET, { prefix: BANS.prefix, from: next, limit: 20 });
     yield* bansAmong(db, page.files);
     next = page.next;
   }
@@ -385,7 +385,7 @@ export function isDeleted(db: SqliteFile, blobHash: Key): boolean {
 
 export function deletionOf(db: SqliteFile, blobHash: Key): Deletion | null {
   if (db.getColumns("SELECT 1 FROM deleted_blobs WHERE key = ?", blobHash) !== undefined) return "collected";
-  return readRecord(db, DELETED_BLOBS, blobHash).state === "present" ? "banned" : null;
+  return readRecord(db, BANS, blobHash).state === "present" ? "banned" : null;
 }
 
 /** Ends the unversioned delete markers that all members have. Returns how many. */

@@ -5,7 +5,7 @@ import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
 import { isIntact, isIntactWireRow } from "./format/checksum.ts";
 import { detailsOf, hasChangedAttributes, isObjectSize } from "./format/codec.ts";
 import { GONE, OPEN, STATES, type VersionRow } from "./format/stored-row.ts";
-import { noteDeletedBlobs } from "./gc.ts";
+import { noteCollectedBlobs } from "./gc.ts";
 import { mergeRows, withLaterAttributes } from "./merge-rule.ts";
 import { hasCollectedBlobs, reviveBlobs } from "./revived-blobs.ts";
 import { end, put, putOver, rowOf, update } from "./rows.ts";
@@ -72,5 +72,5 @@ function keepLaterAttributes(db: SqliteFile, id: string, loserDetails: string): 
 function removeFormerIncarnation(db: SqliteFile, { id, details }: VersionRecord): void {
   const former = rowOf(db, id);
   if (former?.state !== GONE || former.removed === 1) return;
-  if ((detailsOf(details).nonce ?? "") > (detailsOf(former.details).nonce ?? "")) noteDeletedBlobs(db, id);
+  if ((detailsOf(details).nonce ?? "") > (detailsOf(former.details).nonce ?? "")) noteCollectedBlobs(db, id);
 }

@@ -26,7 +26,7 @@ export class BanSweep {
     const purgeMark = table.purgeMark();
     const coversAll = isPassDue || purgeMark !== this.lastPass.purgeMark;
     const position = table.versionVector();
-    const bans = coversAll ? table.deletedByKey() : table.bansSince(this.position);
+    const bans = coversAll ? table.bannedBlobs() : table.bansSince(this.position);
     const pacer = metastore.pacer(signal);
     let areGone = true;
     // The pause comes last, because a blob may be allowed again during it.

@@ -79,7 +79,7 @@ export class DeletionSweep {
   /** Handles the first deleted blob of a range. Returns where to continue, or undefined if the range is done. */
   private async sweepFirst(range: KeyRange): Promise<Key | undefined> {
     const { metastore, tryRemove, nextReplica = (from) => from } = this.options;
-    const deleted = metastore.table.nextDeletedBlob(range.from);
+    const deleted = metastore.table.nextCollectedBlob(range.from);
     if (deleted === undefined || !isInRange(deleted, range)) return undefined;
     const replica = nextReplica(deleted);
     if (replica !== deleted) return replica;

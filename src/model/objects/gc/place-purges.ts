@@ -7,11 +7,11 @@ import type { RecordBatch } from "../../metadata/store/records.ts";
 import { LAST_PLACE_PURGE } from "../../metadata/store/versions/horizons.ts";
 import { PURGED_PLACES } from "../../metadata/store/versions/purged-places.ts";
 import type { Uses } from "../services.ts";
-import type { DeletedBlobs } from "../standalone/deleted-blobs.ts";
+import type { Bans } from "../standalone/bans.ts";
 
 export interface PlacePurgesOptions extends Uses<"metastore" | "replicator" | "onRemoval"> {
   readonly get: Pick<Get, "size">;
-  readonly deletedBlobs: Pick<DeletedBlobs, "has">;
+  readonly bans: Pick<Bans, "has">;
 }
 
 /** Records that an operator has purged one place. On each node, `PlaceSweep` and `Erasure` then carry that out. */
@@ -37,8 +37,8 @@ export class PlacePurges {
    * still stored, and with DONT_KNOW if it may be.
    */
   async purgeBlob(blobHash: Key, signal?: AbortSignal) {
-    const { replicator, deletedBlobs } = this.options;
-    const banned = await replicator.read(() => deletedBlobs.has(blobHash));
+    const { replicator, bans } = this.options;
+    const banned = await replicator.read(() => bans.has(blobHash));
     if (!banned) await this.assertAbsent(blobHash, signal);
     return { nodes: await replicator.write({ needs: "current", store: () => this.record() }), banned };
   }

@@ -10,7 +10,7 @@ import { END_BYTES, endsWithFooter } from "../../../dht/replica/footer.ts";
 import type { Backend } from "../../../dht/storage/backend.ts";
 import { findReferences } from "../../metadata/store/blob-references.ts";
 import type { Uses } from "../services.ts";
-import type { CollectedBlobs } from "./clean-up/collected-blobs.ts";
+import type { Tombstones } from "./clean-up/tombstones.ts";
 import type { LossRecords } from "./loss-records.ts";
 
 const BATCH_COUNT = 200;
@@ -22,7 +22,7 @@ export interface LostBlob {
 
 export interface LostBlobsOptions extends Uses<"metastore" | "replicator" | "view" | "clock" | "log"> {
   readonly records: LossRecords;
-  readonly collected: Pick<CollectedBlobs, "among">;
+  readonly collected: Pick<Tombstones, "among">;
   readonly backend: Pick<Backend, "quarantinedKeys" | "quarantinedTails">;
   /** Changes when this node finds one of its replicas damaged or missing. */
   readonly ownLosses: () => number;

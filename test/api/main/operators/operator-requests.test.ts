@@ -188,7 +188,7 @@ describe("the source of the fast path", () => {
     const context = {
       access,
       get: { getCached: open, tryOpenSmall: open },
-      objects: { deletedBlobs: { mayHave: () => isDeleted } },
+      objects: { bans: { mayHave: () => isDeleted } },
       foreground: { begin: () => ended },
       metrics: { requests: { observe } },
       traffic: { note },

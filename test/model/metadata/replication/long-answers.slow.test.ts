@@ -78,7 +78,7 @@ test("requests that no other node answers wait for the catch-up, for 20 seconds"
   expect(await fetched).toBe("DONT_KNOW");
   const late = change();
   const found = objects.find("docs", "file 1999");
-  await objects.deletedBlobs.assertAllowed(KEY); // blobs don't wait for names
+  await objects.bans.assertAllowed(KEY); // blobs don't wait for names
   release();
   await clock.advance(3_000);
   expect([await found, await late]).toMatchObject([{ name: "file 1999" }, 3]);
@@ -88,7 +88,7 @@ test("neither serves nor removes settings and deletions while it may lack newer 
   const { network, objects } = await setUp();
   network.apart = "a";
   const settings = currentSettings({ context: { objects }, request: { bucket: "docs" } } as never);
-  const requests = [settings, objects.bucketRequests.remove("docs"), objects.deletedBlobs.allow(KEY)];
+  const requests = [settings, objects.bucketRequests.remove("docs"), objects.bans.allow(KEY)];
   const reason = { code: expect.stringMatching(/^(DONT_KNOW|TOO_FEW_COPIES)$/) };
   expect(await Promise.allSettled(requests)).toMatchObject(requests.map(() => ({ reason })));
 });

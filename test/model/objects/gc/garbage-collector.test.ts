@@ -1,7 +1,7 @@
 import { Pacer } from "../../../../src/core/async/steps.ts";
 import type { Key } from "../../../../src/core/key.ts";
 import { Buckets } from "../../../../src/model/buckets/buckets.ts";
-import { DELETED_BLOBS } from "../../../../src/model/metadata/store/gc.ts";
+import { BANS } from "../../../../src/model/metadata/store/gc.ts";
 import { Backups, HOLD_MS } from "../../../../src/model/objects/gc/backups.ts";
 import { GarbageCollector } from "../../../../src/model/objects/gc/garbage-collector.ts";
 import { Steps } from "../../../conformance/steps.ts";
@@ -60,7 +60,7 @@ it("lets requests pass while it goes through many deleted blobs", async () => {
     });
   });
   await metastores.a.records.atomically((batch) => {
-    for (let i = 0; i < 500; i++) batch.put(DELETED_BLOBS, `sha1:${String(i).padStart(40, "0")}`, {});
+    for (let i = 0; i < 500; i++) batch.put(BANS, `sha1:${String(i).padStart(40, "0")}`, {});
   });
   const startMs = clock.nowMs();
   jest.spyOn(clock, "nowMs").mockImplementation(() => startMs + removed / 50);
@@ -83,7 +83,7 @@ it("removes leftovers early", async () => {
 
 it("does not finish a purge while a banned replica can't be removed", async () => {
   const { metastores, collector } = await openPair(jest.fn().mockRejectedValueOnce(new Error("EIO")));
-  await metastores.a.records.atomically((batch) => batch.put(DELETED_BLOBS, `sha1:${"a".repeat(40)}`, {}));
+  await metastores.a.records.atomically((batch) => batch.put(BANS, `sha1:${"a".repeat(40)}`, {}));
   jest.spyOn(metastores.a.table, "purgeMark").mockReturnValue(1);
   await collector.step(signal);
   expect(collector.collectedPurgeMark).toBe(0);
@@ -104,7 +104,7 @@ it("ends an abandoned upload when all members respond", async () => {
 it("reports a blob that was deleted on another node when this node knows that", async () => {
   const key = `sha1:${"0".repeat(40)}`;
   const known: string[][] = [];
-  const onRemoval = () => void known.push([...pair.metastores.a.table.deletedByKey()]);
+  const onRemoval = () => void known.push([...pair.metastores.a.table.bannedBlobs()]);
   const pair = await openPair();
   pair.network.onRemoval = onRemoval;
   await addObject(pair.metastores.b, "", `blobs/${key}`);
@@ -347,9 +347,9 @@ describe("a step of the removal", () => {
       versionVector: jest.fn(() => ({ a: 1 })),
       hasEnded: () => true,
       hasOpenProposal: jest.fn(() => false),
-      deletedByKey: () => ["recent"],
+      bannedBlobs: () => ["recent"],
       bansSince: () => [],
-      nextDeletedBlob: (from: string) => (from <= EARLIER ? EARLIER : undefined),
+      nextCollectedBlob: (from: string) => (from <= EARLIER ? EARLIER : undefined),
       hasOldDeletions: jest.fn(() => false),
       recall: () => undefined,
       erasureTask: () => null,

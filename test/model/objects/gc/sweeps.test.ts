@@ -1,5 +1,5 @@
 import type { Key } from "../../../../src/core/key.ts";
-import { DELETED_BLOBS } from "../../../../src/model/metadata/store/gc.ts";
+import { BANS } from "../../../../src/model/metadata/store/gc.ts";
 import { LAST_PURGE } from "../../../../src/model/metadata/store/versions/horizons.ts";
 import { BanSweep } from "../../../../src/model/objects/gc/ban-sweep.ts";
 import { DeletionSweep, SWEEP_EVERY_MS, SWEEP_LOOKUP_COUNT } from "../../../../src/model/objects/gc/deletion-sweep.ts";
@@ -32,7 +32,7 @@ describe("the sweep of past deletions", () => {
   it("finds a replica that has come back with a few lookups, and spares the others", async () => {
     const { metastore, tried, options } = await setUp(1_000);
     const replicas = [hashAt(700), hashAt(2_000)];
-    const lookups = jest.spyOn(metastore.table, "nextDeletedBlob");
+    const lookups = jest.spyOn(metastore.table, "nextCollectedBlob");
     await new DeletionSweep({ ...options, nextReplica: (from) => replicas.find((key) => key >= from) }).step(signal);
     expect(tried).toEqual([hashAt(700)]);
     expect(lookups.mock.calls.length).toBeLessThan(10);
@@ -94,14 +94,14 @@ describe("the sweep of bans", () => {
   it("handles only new bans, also those of a peer, until a pass over all is due", async () => {
     const { network, metastore, tried, options } = await setUp();
     const sweep = new BanSweep(options);
-    await metastore.records.put(DELETED_BLOBS, hashAt(1), {});
+    await metastore.records.put(BANS, hashAt(1), {});
     await sweep.step(signal);
     expect(tried.splice(0)).toEqual([hashAt(1)]);
 
-    await network.metastores.b.records.put(DELETED_BLOBS, hashAt(2), {});
+    await network.metastores.b.records.put(BANS, hashAt(2), {});
     await network.replicators.a.pull("all");
-    await metastore.records.put(DELETED_BLOBS, hashAt(3), {});
-    await metastore.records.delete(DELETED_BLOBS, hashAt(3));
+    await metastore.records.put(BANS, hashAt(3), {});
+    await metastore.records.delete(BANS, hashAt(3));
     await sweep.step(signal);
     await sweep.step(signal);
     expect(tried.splice(0)).toEqual([hashAt(2)]);

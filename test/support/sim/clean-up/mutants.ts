@@ -48,7 +48,7 @@ export const CLEAN_UP_MUTANTS = [
     name: "old-disk-spreads-collected-blobs",
     what: "repair copies the blobs of a disk that has missed a clean-up",
     hunter: "clean-up",
-    edits: [{ file: `${FOLDER}/collected-blobs.ts`, from: "tombstone.run > runNumbers.atStart", to: "false" }],
+    edits: [{ file: `${FOLDER}/tombstones.ts`, from: "tombstone.run > runNumbers.atStart", to: "false" }],
   },
   {
     name: "old-disk-deletes-last-replica",
@@ -56,7 +56,7 @@ export const CLEAN_UP_MUTANTS = [
     test: "test/model/objects/standalone/collected-blobs.test.ts",
     edits: [
       {
-        file: `${FOLDER}/collected-blobs.ts`,
+        file: `${FOLDER}/tombstones.ts`,
         from: "const doubtfulCount = this.doubtfulCount(tombstone, answers);",
         to: "const doubtfulCount = nodes.length - [...answers.values()].filter(lacks).length;",
       },

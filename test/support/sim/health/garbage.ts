@@ -41,7 +41,7 @@ export class Garbage {
     const { success, failures } = await run.blobs.put.put(bodyOf(bytes));
     if (!success) throw new Violation(`${run.uuid} refuses a blob: ${failures.join("; ")}`);
     this.site.cluster.removable.add(keyOfBytes(bytes));
-    await run.objects.deletedBlobs.add(keyOfBytes(bytes));
+    await run.objects.bans.add(keyOfBytes(bytes));
   }
 
   async purge(run: NodeRun): Promise<void> {

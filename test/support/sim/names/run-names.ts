@@ -1,8 +1,8 @@
 import type { Random } from "../../../../src/core/random.ts";
 import type { SimSettings } from "../node-run.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { Bans } from "./bans.ts";
 import { NameClients } from "./clients.ts";
-import { DeletedBlobs } from "./deleted-blobs.ts";
 import { addKey, tryWrongKey } from "./encryption.ts";
 import { NameFaults } from "./faults.ts";
 import { deleteDuringAbsence } from "./long-absence.ts";
@@ -50,7 +50,7 @@ export async function runNames({ seed, settings }: NamesOptions): Promise<SimClu
   const faults = new NameFaults(cluster, random, kinds, (blob) => clients.needs(blob));
   const uploads = new UploadClients(cluster, cluster.stream("upload clients"), clients);
   const unique = new UniqueClients(cluster, cluster.stream("unique clients"), clients.sdk);
-  const blobs = new DeletedBlobs(cluster, clients.sdk);
+  const blobs = new Bans(cluster, clients.sdk);
   if (random.next() < 0.4) cluster.network.faults.versionMs = 60; // as if there were many files
   cluster.onReady = (run) => {
     void clients.list(run);

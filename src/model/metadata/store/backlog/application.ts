@@ -18,7 +18,7 @@ import { keepLatest, markIfOutlived } from "../changes.ts";
 import { mergePurgedEvents } from "../events/purged-events.ts";
 import { FORMAT, HALF_APPLIED_FORMAT } from "../format/schema.ts";
 import { GONE, type NumberedRow, OPEN } from "../format/stored-row.ts";
-import { DELETED_BLOBS, noteDeletedBlobs } from "../gc.ts";
+import { BANS, noteCollectedBlobs } from "../gc.ts";
 import { countObjects } from "../lists.ts";
 import { FEW_ROWS_BYTES, WITH_LOG_FACTOR } from "../row-space.ts";
 import { rowOf } from "../rows.ts";
@@ -52,7 +52,7 @@ const OBJECTS: Group = { missingIds: 6, changedKeys: 7 };
 function groupOf({ bucket, name }: ObjectLocation): Group {
   if (bucket !== SYSTEM_BUCKET) return OBJECTS;
   // These grow with the store, so they would not fit into one transaction.
-  const numerous = [ALL_PARTS, ALL_SIDECARS, NEW_CONTENTS, FORMER_CONTENTS, DELETED_BLOBS];
+  const numerous = [ALL_PARTS, ALL_SIDECARS, NEW_CONTENTS, FORMER_CONTENTS, BANS];
   return numerous.some(({ prefix }) => name.startsWith(prefix)) ? OBJECTS : SETTINGS;
 }
 
@@ -162,7 +162,7 @@ function dropPurged(db: SqliteFile, id: string): void {
   const row = rowOf(db, id);
   if (!row) return; // its id is damaged
   // The blobs of a part may belong to an object by now.
-  if (row.bucket !== SYSTEM_BUCKET) noteDeletedBlobs(db, id);
+  if (row.bucket !== SYSTEM_BUCKET) noteCollectedBlobs(db, id);
   db.run(`UPDATE versions SET state = ${GONE}, removed = 1 WHERE id = ?`, id); // for the totals
   db.run("DELETE FROM versions WHERE id = ?", id);
   noteChanged(db, row);

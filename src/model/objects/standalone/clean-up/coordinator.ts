@@ -12,7 +12,7 @@
  *    and repair makes the rest. If one of them is trimmed meanwhile, the nodes that vouch for it have used theirs.
  *
  * No node refuses an upload, and nothing is left to do after a crash: a batch that was only partly deleted is not
- * reported as deleted, and the next clean-up finds what remains of it. `collected-blobs.ts` uses the tombstones of the
+ * reported as deleted, and the next clean-up finds what remains of it. `tombstones.ts` uses the tombstones of the
  * third step.
  */
 

@@ -8,22 +8,22 @@ import { corruptRecord, locationOf } from "../../metadata/collection.ts";
 import { isInternal } from "../../metadata/object-version.ts";
 import type { Known } from "../../metadata/replication/replicator.ts";
 import { findReferences } from "../../metadata/store/blob-references.ts";
-import { DELETED_BLOBS } from "../../metadata/store/gc.ts";
+import { BANS } from "../../metadata/store/gc.ts";
 import type { Uses } from "../services.ts";
 import { ACCEPTED_LOSSES } from "./loss-records.ts";
 
-export interface DeletedBlobsOptions extends Uses<"metastore" | "replicator" | "onRemoval"> {
+export interface BansOptions extends Uses<"metastore" | "replicator" | "onRemoval"> {
   readonly get: Pick<Get, "size" | "openRange">;
 }
 
 /** What the cluster had of a blob when an operator deleted it. `unknown`: no replica could be read. */
 export type FormerBlobState = "stored" | "absent" | "banned" | "unknown";
 
-/** Content-addressed blobs that an operator has deleted. Each has a record, which blocks new uploads of it. */
-export class DeletedBlobs {
-  private readonly options: DeletedBlobsOptions;
+/** The standalone blobs that an operator has deleted for good. Each has a record, which refuses new uploads of it. */
+export class Bans {
+  private readonly options: BansOptions;
 
-  constructor(options: DeletedBlobsOptions) {
+  constructor(options: BansOptions) {
     this.options = options;
   }
 
@@ -36,7 +36,7 @@ export class DeletedBlobs {
     let was: FormerBlobState = "banned";
     const store = async ({ silent }: Known) => {
       if (!this.has(blobHash)) was = await this.refuseObjectData(blobHash, silent, signal);
-      await metastore.records.put(DELETED_BLOBS, blobHash, {}).then(onRemoval);
+      await metastore.records.put(BANS, blobHash, {}).then(onRemoval);
     };
     const nodes = await replicator.write({ needs: "order", store });
     return { nodes, was };
@@ -73,7 +73,7 @@ export class DeletedBlobs {
       const [owned] = (await findReferences(metastore, blobHashes, signal)).keys();
       if (owned) throw new CaskError("BAD_REQUEST", `${owned} is the data of an object in this cluster`);
       await metastore.records.atomically((batch) => {
-        for (const blobHash of blobHashes) batch.put(DELETED_BLOBS, blobHash, {});
+        for (const blobHash of blobHashes) batch.put(BANS, blobHash, {});
       });
       onRemoval();
     };
@@ -87,7 +87,7 @@ export class DeletedBlobs {
       metastore.records.atomically((batch) => {
         // Without its ban, the blob would look lost to a snapshot or a quarantine that still has it.
         if (this.has(blobHash)) batch.put(ACCEPTED_LOSSES, blobHash, {});
-        batch.delete(DELETED_BLOBS, blobHash);
+        batch.delete(BANS, blobHash);
       });
     return replicator.write({ needs: "current", store });
   }
@@ -95,20 +95,20 @@ export class DeletedBlobs {
   /** Reads only the local metadata, which may be stale. */
   has(blobHash: Key): boolean {
     const { metastore } = this.options;
-    return metastore.isDeleted(blobHash) && metastore.records.get(DELETED_BLOBS, blobHash).state === "present";
+    return metastore.isDeleted(blobHash) && metastore.records.get(BANS, blobHash).state === "present";
   }
 
   /** False if `assertAllowed` would resolve without asking a peer. */
   mayHave(blobHash: Key): boolean {
     const { metastore, replicator } = this.options;
-    const { bucket, name } = locationOf(DELETED_BLOBS, blobHash);
+    const { bucket, name } = locationOf(BANS, blobHash);
     return this.has(blobHash) || metastore.records.corrupt.length > 0 || replicator.mayBeNewer(bucket, name);
   }
 
   /** Rejects with DELETED. A node that is behind asks a peer, and falls back to its own metadata if none responds. */
   async assertAllowed(blobHash: Key): Promise<void> {
     const { metastore, replicator } = this.options;
-    const { bucket, name } = locationOf(DELETED_BLOBS, blobHash);
+    const { bucket, name } = locationOf(BANS, blobHash);
     if (metastore.records.corrupt.some((entry) => entry.name === name)) throw corruptRecord(name);
     const isOutdated = replicator.mayBeNewer(bucket, name);
     const answer = isOutdated ? await replicator.askPeers(questionAbout({ bucket, name })) : null;

@@ -7,7 +7,7 @@ import type { RepeatingClients } from "./repeats.ts";
  * An operator deletes a blob by its hash, allows it again, and a client stores it again. From then
  * on no node may delete its replica, also if its list of names is older.
  */
-export class DeletedBlobs {
+export class Bans {
   private readonly cluster: SimCluster;
   private readonly sdk: RepeatingClients;
   private blob: KnownBlob | undefined;
@@ -30,7 +30,7 @@ export class DeletedBlobs {
     this.blob = cluster.oracle.blobs.get(key) as KnownBlob;
     this.blob.acknowledged = 0;
     cluster.removable.add(key);
-    const reply = await sdk.request(run, { what: "blob delete", send: (to) => to.objects.deletedBlobs.add(key) });
+    const reply = await sdk.request(run, { what: "blob delete", send: (to) => to.objects.bans.add(key) });
     this.isDeleted = reply.kind === "done";
   }
 
@@ -40,7 +40,7 @@ export class DeletedBlobs {
     const run = sdk.anyNode();
     if (!run || !blob || !this.isDeleted) return;
     this.isDeleted = false;
-    const reply = await sdk.request(run, { what: "blob allow", send: (to) => to.objects.deletedBlobs.allow(blob.key) });
+    const reply = await sdk.request(run, { what: "blob allow", send: (to) => to.objects.bans.allow(blob.key) });
     if (reply.kind !== "done") return;
     await cluster.upload(run, blob.bytes);
     if (blob.acknowledged > 0) cluster.removable.delete(blob.key);

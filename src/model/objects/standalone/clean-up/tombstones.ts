@@ -8,17 +8,17 @@ import type { Uses } from "../../services.ts";
 import type { Participant } from "./participant.ts";
 import type { RunNumbers } from "./run-numbers.ts";
 
-export interface CollectedBlobsOptions extends Uses<"view" | "log"> {
+export interface TombstonesOptions extends Uses<"view" | "log"> {
   readonly localPeer: Pick<LocalPeer, "uses" | "inTransit" | "knownTombstone">;
   readonly participant: Pick<Participant, "deleteUnused">;
   readonly runNumbers: Pick<RunNumbers, "atStart">;
 }
 
 /** What repair and the search for losses conclude from the tombstones of clean-ups. */
-export class CollectedBlobs {
-  private readonly options: CollectedBlobsOptions;
+export class Tombstones {
+  private readonly options: TombstonesOptions;
 
-  constructor(options: CollectedBlobsOptions) {
+  constructor(options: TombstonesOptions) {
     this.options = options;
   }
 

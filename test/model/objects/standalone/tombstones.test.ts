@@ -6,8 +6,8 @@ import { LocalPeer } from "../../../../src/dht/replica/local-peer.ts";
 import { RecentUses } from "../../../../src/dht/replica/recent-uses.ts";
 import { Inventory } from "../../../../src/dht/storage/inventory.ts";
 import { MemoryBackend } from "../../../../src/dht/storage/memory.ts";
-import { CollectedBlobs } from "../../../../src/model/objects/standalone/clean-up/collected-blobs.ts";
 import { Participant } from "../../../../src/model/objects/standalone/clean-up/participant.ts";
+import { Tombstones } from "../../../../src/model/objects/standalone/clean-up/tombstones.ts";
 import { HEALTHY_WRITES } from "../../../support/fakes/healthy-writes.ts";
 import { ManualClock, settle } from "../../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
@@ -35,7 +35,7 @@ test.each<[string, ReplicaStatus[], boolean]>([
   "with uploads of two replicas, if %s, a missing blob counts as collected or not",
   async (_name, statuses, expected) => {
     const nodes = statuses.map((status, i) => ({ uuid: `node${i}`, live: true, peer: { has: async () => [status] } }));
-    const blobs = new CollectedBlobs(stub({ view: () => ({ nodes, leastReplicas: 2 }) }));
+    const blobs = new Tombstones(stub({ view: () => ({ nodes, leastReplicas: 2 }) }));
     const collected = await blobs.among([KEY], new AbortController().signal);
     expect(collected.has(KEY)).toBe(expected);
   },
@@ -63,7 +63,7 @@ describe("an old copy of a disk, in a cluster whose uploads have two replicas,",
         peer: { has: async () => [status] },
       }));
       const deleteUnused = jest.fn(async () => new Set([KEY]));
-      const blobs = new CollectedBlobs(
+      const blobs = new Tombstones(
         stub({
           view: () => ({ self: "node0", nodes, leastReplicas, writeQuorum: 2 }),
           localPeer: { uses: new RecentUses(new ManualClock(), 256), knownTombstone: () => null },
@@ -111,7 +111,7 @@ describe("a repair that meets a clean-up", () => {
     };
     const parts = { localPeer, backend, inventory: backend, metastore: { write }, cache: new Map(), log };
     const participant = new Participant(stub(parts));
-    const blobs = new CollectedBlobs(stub({ localPeer, view: () => ({ self: "own" }), log }));
+    const blobs = new Tombstones(stub({ localPeer, view: () => ({ self: "own" }), log }));
     const statuses = new Map(
       Object.entries(isHolder ? { own: PRESENT, other: ABSENT } : { own: ABSENT, other: PRESENT }),
     );
