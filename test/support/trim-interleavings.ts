@@ -142,6 +142,7 @@ export async function runInterleaving(seed: number, maxReplication: number): Pro
       log: silentLogger(),
     });
     party.vouchServer = new VouchServer({
+      ...IDLE.localPeer,
       view,
       replicas: party.store,
       writes: { isDraining: false, inConflict: false },

@@ -4,6 +4,7 @@ import { ANONYMOUS } from "../../core/access-key.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { HEADER, PATH } from "../../dht/peer/protocol.ts";
+import { mayBeEndangered } from "../../dht/replica/blob-fates.ts";
 import { closeOpened, type OpenedWhole } from "../../dht/replica/opened.ts";
 import { pageOfPurpose, redirect, sendLinkRefusal, sendRefusal } from "../console/routes.ts";
 import type { ServerOptions } from "../http/server/server.ts";
@@ -225,7 +226,7 @@ function servableBytes(context: BaseContext, key: Key, opened: OpenedWhole | nul
 
 /** The socket fast path answers GET requests for small blobs before node:http parses them. */
 export function fastPathOf(context: BlobContext): ServerOptions["fastPath"] {
-  const { get, foreground, metrics, traffic, writeTimeoutMs, access } = context;
+  const { get, fates, foreground, metrics, traffic, writeTimeoutMs, access } = context;
   // The fast path checks no credentials, so it needs public access. That is checked again for each request, because
   // access keys may change.
   if (!access.areBlobsPublic) return undefined;
@@ -233,7 +234,8 @@ export function fastPathOf(context: BlobContext): ServerOptions["fastPath"] {
   const source: FastPathSource = {
     getCached: (key) => (isPublic() ? servableBytes(context, key, get.getCached(key)) : null),
     async read(key) {
-      if (!isPublic()) return null;
+      // The cache has no blob that a clean-up has marked. For such a blob, `getBlob` must note the use.
+      if (!isPublic() || mayBeEndangered(fates, key)) return null;
       const ended = foreground.begin();
       const opened = await get.tryOpenSmall(key);
       ended();

@@ -122,7 +122,7 @@ export type LostLine =
   | { readonly done: true }
   | { readonly error: string };
 
-/** The response of `POST /blobs/missing/`. */
+/** The response of `POST /backup/missing/`. */
 export interface MissingBlobsAnswer {
   /** The hashes that an operator has deleted, or whose loss is accepted. A backup keeps all others. */
   readonly given_up: readonly Key[];

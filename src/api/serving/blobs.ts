@@ -33,7 +33,7 @@ export type FoundReplicas = Awaited<ReturnType<typeof findReplicas>>;
 
 /** Asks all nodes for their replica of a blob. An `owner` should have one. Rejects with NOT_FOUND or DONT_KNOW. */
 export async function findReplicas(
-  { cluster, get, clock }: Omit<BlobContext, "put" | "lostBlobs">,
+  { cluster, get, clock }: Pick<BlobContext, "cluster" | "get" | "clock">,
   key: Key,
   signal: AbortSignal,
 ) {

@@ -24,6 +24,7 @@ import type { AntiEntropy } from "../../dht/repair/anti-entropy.ts";
 import type { ForegroundLoad } from "../../dht/repair/foreground-load.ts";
 import type { LostFiles } from "../../dht/repair/lost-files.ts";
 import type { ReplicaGaps } from "../../dht/repair/replica-gaps.ts";
+import type { BlobFates } from "../../dht/replica/blob-fates.ts";
 import type { LocalPeer } from "../../dht/replica/local-peer.ts";
 import type { VouchServer } from "../../dht/replica/vouch-server.ts";
 import type { WriteState } from "../../dht/replica/write-state.ts";
@@ -46,6 +47,7 @@ import type { Orphans } from "../../model/objects/gc/orphans.ts";
 import type { MultipartUploads } from "../../model/objects/multipart/multipart-uploads.ts";
 import type { Objects } from "../../model/objects/objects.ts";
 import type { BlobVerifier } from "../../model/objects/standalone/blob-verifier.ts";
+import type { BlobReads } from "../../model/objects/standalone/clean-up/blob-reads.ts";
 import type { CleanUpCoordinator } from "../../model/objects/standalone/clean-up/coordinator.ts";
 import type { Participant } from "../../model/objects/standalone/clean-up/participant.ts";
 import type { LostBlobs } from "../../model/objects/standalone/lost-blobs.ts";
@@ -157,6 +159,8 @@ export interface BlobContext extends BaseContext {
   readonly cluster: Cluster;
   readonly get: Get;
   readonly put: Put;
+  readonly fates: BlobFates;
+  readonly blobReads: Pick<BlobReads, "note">;
   readonly lostBlobs: Pick<LostBlobs, "noteWitnessed">;
 }
 

@@ -267,12 +267,14 @@ function addMaintenance(cask: Command, { terminal, admin }: CommandContext): voi
     .action(async (place) => (await import("./verify.ts")).verify(admin(), terminal(), { place }));
   cask
     .command("gc")
-    .description("delete the blobs that a list of hashes does not name, also beside uploads (admin)")
+    .description("mark the blobs that a list of hashes lacks, and delete those that two lists have lacked (admin)")
     .requiredOption("--keep <file>", "the hashes in use, one on each line; - is the standard input")
-    .option("--older-than <time>", "keep the blobs that were uploaded within this time", "1h")
-    .option("--dry-run", "print the unused blobs, and delete nothing")
+    .option("--older-than <time>", "delete a blob only if the list was made this long after its mark", "7d")
+    .option("--made-at <time>", "when the list was exported, such as now; by default, when its file was written")
+    .option("--up-to <share>", "fail if the list lacks more of the blobs or their bytes; with --yes, 10% by default")
+    .option("--dry-run", "print the blobs that the list lacks, and change nothing")
     .option("-y, --yes", "do not ask")
-    .action(async (options) => (await import("./gc.ts")).collectGarbage(admin(), terminal(), options));
+    .action(async (options) => (await import("./gc/gc.ts")).collectGarbage(admin(), terminal(), options));
 }
 
 const ENDPOINT_OPTION = ["--endpoint <url>", "the S3 server, unless it is Amazon's"] as const;

@@ -71,8 +71,6 @@ export function sizesFor(budgetBytes: number, indexBytes = 0) {
     recordCacheBytes: between(8 * MIB, 64 * MIB),
     /** Replicas whose last verification the node remembers. */
     verifiedTimesCount: between(1_000, 20_000),
-    /** The filter of recently used replicas. A smaller one makes a clean-up spare more unused blobs. */
-    recentUsesBytes: between(MIB, 8 * MIB),
     /** For each connection to the metadata database. */
     sqliteCacheBytes: between(MIB, 16 * MIB),
     /** The vacuum of a larger database makes its temporary copy in a file. */

@@ -6,7 +6,7 @@ import { isLargeTransfer, TRANSFERS, type Transfer } from "../../core/memory/tra
 import type { ViewNode } from "../cluster/cluster-view.ts";
 import type { BlobSource } from "../peer/peer.ts";
 import { countFailureDomains } from "../placement/failure-domains.ts";
-import type { RecentUses } from "../replica/recent-uses.ts";
+import type { BlobFates } from "../replica/blob-fates.ts";
 import {
   type ReceivedBody,
   type ReceivedUpload,
@@ -47,7 +47,7 @@ export interface PutOptions extends AdmissionOptions, ReplicationServices {
   /** Sees each successful upload before its client does. */
   readonly onStored: (replicated: Replicated) => void;
   readonly journal?: Pick<UploadJournal, "add">;
-  readonly uses: Pick<RecentUses, "note">;
+  readonly fates: Pick<BlobFates, "isEndangered" | "noteUse">;
   readonly clock: Clock;
 }
 
@@ -75,11 +75,13 @@ export class Put {
       received = await this.receive({ ...upload, quorum: 1, isStandalone: true });
       const staged = await received.seal();
       if (staged.hasFooter) throw belongsToFile();
-      // The age of a blob counts from its acknowledgement, so a clean-up must see it in transit until then.
+      // A clean-up may mark the replicas after they were stored, so it must see the blob in transit until `noteUse`.
       endTransit = this.options.inTransit?.begin(staged.key, "upload");
       const result = await this.store(staged, { quorum: upload.quorum, signal });
-      this.options.uses.note(result.key);
-      if (result.success) this.options.journal?.add(result.key);
+      if (!result.success) return result;
+      const { fates, journal } = this.options;
+      journal?.add(result.key);
+      if (fates.isEndangered(result.key)) await fates.noteUse(result.key, "store");
       return result;
     } catch (error) {
       this.noteFailure(error);

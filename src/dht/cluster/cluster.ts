@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { CaskError, messageOf, SPACE_ADVICE } from "../../core/errors.ts";
@@ -109,8 +110,6 @@ export class Cluster {
   private stable = { what: "", sinceMs: 0 };
   /** Every acknowledged blob that this node may hold has at least this many replicas. */
   private leastReplicas: number;
-  /** When this process last removed a member, on the monotonic clock. */
-  lastRemovalMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterOptions) {
     this.options = options;
@@ -442,6 +441,11 @@ export class Cluster {
     await this.saveNow(this.membersToSave());
   }
 
+  /** Changes whenever a member is removed, and survives a restart. */
+  get removalsDigest(): string {
+    return hash("sha1", JSON.stringify(Object.entries(this.membership.removals.records.removed).sort()));
+  }
+
   retiredMs(uuid: string): number | undefined {
     return this.membership.removals.retiredMs(this.storeOf(uuid));
   }
@@ -454,7 +458,6 @@ export class Cluster {
     const known = this.membership.forget(uuid, wallMs);
     if (!known) return false;
     this.leastReplicas = Math.max(1, this.leastReplicas - 1);
-    this.lastRemovalMs = this.options.clock.nowMs();
     return true;
   }
 

@@ -1,57 +1,74 @@
-/** `POST /local/clean-up/`, with which the node that coordinates a clean-up of blobs asks each member. */
+/** `POST /local/clean-up/`, with which one node asks each member to take a step of a clean-up of blobs. */
 
 import * as v from "valibot";
 import { CaskError } from "../../core/errors.ts";
 import { isKey, type Key } from "../../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../../core/limits.ts";
 
-const KEYS = v.pipe(
-  v.array(v.custom<Key>((key) => typeof key === "string" && isKey(key))),
-  v.maxLength(HAS_KEYS_MAX_COUNT),
-);
+export const LIST_ID_MAX_CHARS = 100;
 
-/** A time on the monotonic clock of one process. It means nothing to any other. */
-export const MOMENT = v.object({ process: v.string(), timeMs: v.pipe(v.number(), v.finite()) });
-export type Moment = v.InferOutput<typeof MOMENT>;
+const KEY = v.custom<Key>((key) => typeof key === "string" && isKey(key));
+const AMOUNT = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 
-export const RUN_NUMBER = v.pipe(v.number(), v.safeInteger(), v.minValue(1));
+function batchOf<Item extends v.GenericSchema>(item: Item) {
+  return v.pipe(v.array(item), v.maxLength(HAS_KEYS_MAX_COUNT));
+}
 
-const BATCH = {
-  run: RUN_NUMBER,
-  /** The node keeps each blob that it has used since this moment. */
-  cutoff: MOMENT,
-  /** The `membersDigest` of the nodes that are asked. */
+/** One run of a clean-up. Its client keeps this between its requests, so that any node can take each of them. */
+export const RUN = v.object({
+  /** Random. */
+  id: AMOUNT,
+  /** Equal for two runs only if their lists name the same blobs. */
+  list: v.pipe(v.string(), v.maxLength(LIST_ID_MAX_CHARS)),
+  /** By the cluster's clock. */
+  begunMs: AMOUNT,
+  olderThanMs: AMOUNT,
+  /** The `membersDigest` of the nodes that take part. */
   members: v.string(),
-  keys: KEYS,
-};
+  /** How many blobs and bytes the list may lack. */
+  limit: v.optional(v.object({ count: AMOUNT, bytes: AMOUNT })),
+});
+export type CleanUpRun = v.InferOutput<typeof RUN>;
+
+/** `isNew`: the mark counts from now, even if the node has an older one. */
+const UNLISTED = v.object({ key: KEY, sizeBytes: AMOUNT, isNew: v.boolean() });
+export type UnlistedBlob = v.InferOutput<typeof UNLISTED>;
 
 const REQUEST = v.variant("step", [
-  v.object({ step: v.literal("begin"), olderThanMs: v.pipe(v.number(), v.finite()), members: v.string() }),
-  v.object({ step: v.literal("check"), ...BATCH }),
-  v.object({ step: v.literal("delete"), ...BATCH }),
+  v.object({ step: v.literal("check"), run: RUN, keys: batchOf(KEY) }),
+  v.object({ step: v.literal("mark"), run: RUN, blobs: batchOf(UNLISTED) }),
+  v.object({ step: v.literal("delete"), run: RUN, keys: batchOf(KEY), markedByMs: AMOUNT }),
+  v.object({ step: v.literal("spare"), key: KEY }),
 ]);
 export type CleanUpRequest = v.InferOutput<typeof REQUEST>;
 
-/**
- * What one node says about a blob. `unused`: it has a replica that it would delete, and the replica has no footer.
- * `absent`: it has none, or has just deleted it. Each of the others keeps the blob on all nodes.
- */
-const VERDICT = v.picklist(["absent", "unused", "recent", "object", "unreadable"]);
-export type Verdict = v.InferOutput<typeof VERDICT>;
+/** What one node knows about a blob. */
+const FINDING = v.object({
+  /** `standalone`: it has a replica, and has verified that it has no footer. */
+  replica: v.picklist(["absent", "standalone", "object", "unreadable"]),
+  sizeBytes: AMOUNT,
+  /** Since when the node has had its mark, by the cluster's clock. `read`: a download has removed the mark. */
+  mark: v.nullable(v.union([AMOUNT, v.literal("read")])),
+});
+export type Finding = v.InferOutput<typeof FINDING>;
 
 const ANSWER = v.object({
-  /** Why the node takes no part. `waitMs` tells when it can, if that is only a matter of time. */
-  refusal: v.optional(v.object({ reason: v.string(), waitMs: v.optional(v.number()) })),
-  /** For `begin`. */
-  cutoff: v.optional(MOMENT),
-  /** For `check` and `delete`, in the order of the keys. */
-  verdicts: v.optional(v.array(VERDICT)),
+  /** Why the node takes no part. */
+  refusal: v.optional(v.string()),
+  /** For `check`, in the order of the keys. */
+  findings: v.optional(v.array(FINDING)),
+  /** For `mark`: the list lacks more than the run allows. */
+  isOverLimit: v.optional(v.boolean()),
+  /** For `delete`: the blobs of which the node has no replica any more. */
+  gone: v.optional(batchOf(KEY)),
+  /** For `spare`: the node has a replica, and no clean-up that has begun will delete it. */
+  isSpared: v.optional(v.boolean()),
 });
 export type CleanUpAnswer = v.InferOutput<typeof ANSWER>;
 
 export function parseCleanUpRequest(value: unknown): CleanUpRequest {
   if (v.is(REQUEST, value)) return value;
-  throw new CaskError("BAD_REQUEST", "expected a step of a clean-up");
+  throw new CaskError("BAD_REQUEST", "expected a step of a clean-up. All nodes must have the same version for that");
 }
 
 export function parseCleanUpAnswer(value: unknown): CleanUpAnswer {

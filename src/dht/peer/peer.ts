@@ -80,9 +80,11 @@ export interface PutReceipt {
 /** Why a node refuses replicas of a blob. Garbage collection is final, whereas an operator can lift a ban. */
 export type Deletion = "collected" | "banned";
 
-/** The number of the clean-up that has collected a blob, and how many members took part, each with such a note. */
+/** A node's note that a clean-up has deleted a blob. */
 export interface Tombstone {
+  /** Identifies the run, and is greater for a later one. */
   readonly run: number;
+  /** How many members took part, each with such a note. */
   readonly memberCount: number;
 }
 
@@ -201,7 +203,7 @@ export interface Peer extends ReplicaRequests, RepairRequests {
   sample?(signal?: AbortSignal): Promise<SampleAnswer>;
   /** Returns the standalone blobs that another node has acknowledged since the cursor. */
   readJournal?(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage>;
-  /** Carries out one step of a clean-up of blobs. Nodes of 0.10 reject it. */
+  /** Carries out one step of a clean-up of blobs. Nodes before 0.12 reject it. */
   cleanUp?(request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer>;
   /** Asks whether another node has carried out an action of the console. Nodes of 0.10 reject it. */
   askAboutAction?(digest: string): Promise<ActionState>;

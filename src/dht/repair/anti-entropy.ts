@@ -16,17 +16,14 @@ import type { ForegroundLoad } from "./foreground-load.ts";
 import { LinkSharing } from "./link-sharing.ts";
 import { Reconcile } from "./reconcile.ts";
 import { Refusals } from "./refusals.ts";
-import { Repair, type RepairOptions, type RepairOutcome } from "./repair.ts";
+import { Repair, type RepairOutcome } from "./repair.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 import type { ReplicaGaps } from "./replica-gaps.ts";
 import { Scrub, type ScrubCheckpoint } from "./scrub.ts";
 import { DISK_SCHEDULE, S3_SCHEDULE } from "./scrub-schedule.ts";
 import { Trim } from "./trim.ts";
 
-export interface AntiEntropyOptions
-  extends Services,
-    Pick<DrainOptions, "pendingResignation" | "isInUse">,
-    Pick<RepairOptions, "permitRepair"> {
+export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendingResignation" | "isInUse"> {
   readonly fetchBans: () => Promise<unknown>;
   readonly backend: Inventory;
   readonly localPeer: LocalPeer;
@@ -166,7 +163,7 @@ export class AntiEntropy {
 
   private build() {
     const { backend, identity, settings, scrubPlace, counters, clock, random, log, cluster } = this.options;
-    const { localPeer: own, foreground, queue, rates, isInUse, permitRepair } = this.options;
+    const { localPeer: own, foreground, queue, rates, isInUse } = this.options;
     const shared = { view: () => cluster.view(), isInUse, clock, random, log };
     const trim: Trim = new Trim({
       ...shared,
@@ -179,7 +176,7 @@ export class AntiEntropy {
     const refusals = new Refusals(clock);
     const links = new LinkSharing({ ...shared, hasClients: () => foreground.active > 0 || own.inTransit.hasUploads });
     const repairRate = rates.newLimit("CASK_REPAIR_RATE");
-    const repair = new Repair({ ...shared, rate: repairRate, foreground, onSurplus, refusals, links, permitRepair });
+    const repair = new Repair({ ...shared, rate: repairRate, foreground, onSurplus, refusals, links });
     const reconcile = new Reconcile({
       ...shared,
       own,

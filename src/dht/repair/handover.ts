@@ -12,7 +12,6 @@ import type { WriteState } from "../replica/write-state.ts";
 import type { Inventory } from "../storage/inventory.ts";
 import { askForReplicas, type ReplicaStatuses } from "./ask-nodes.ts";
 import { ownChunks } from "./own-chunks.ts";
-import type { RepairOptions } from "./repair.ts";
 import { lacks } from "./repair-plan.ts";
 import { keepersAmong, type Surplus, Trim, type TrimOptions } from "./trim.ts";
 
@@ -22,7 +21,7 @@ const FRUITLESS_PAUSE_MS = 100;
 /** One peer may not know yet that a ban was lifted, so it suffices only in a cluster of two nodes. */
 const WITNESS_COUNT = 2;
 
-export interface HandoverOptions extends TrimOptions, Pick<RepairOptions, "permitRepair"> {
+export interface HandoverOptions extends TrimOptions {
   readonly localPeer: TrimOptions["localPeer"] & Pick<LocalPeer, "get" | "remove">;
   readonly inventory: Pick<Inventory, "keysIn" | "ready">;
   readonly writes: Pick<WriteState, "volume" | "soonFreeBytes" | "isMetadataStuck" | "look">;
@@ -35,7 +34,6 @@ export interface HandoverOptions extends TrimOptions, Pick<RepairOptions, "permi
 interface Replica {
   readonly key: Key;
   readonly sizeBytes: number;
-  readonly statuses: ReplicaStatuses;
   readonly holders: readonly ViewNode[];
   readonly lacking: readonly ViewNode[];
   /** The nodes that report the blob as deleted. */
@@ -115,7 +113,7 @@ export class Handover {
       const keepers = keepersOf(replica, view);
       if (!keepers || keepers.some((node) => replica.refusing.includes(node))) continue;
       const targets = keepers.filter((node) => !replica.holders.includes(node));
-      if (targets.length > 0 && !(mayCopy && (await this.isPermitted(replica, signal)))) continue;
+      if (targets.length > 0 && !mayCopy) continue;
       const outcomes = await Promise.all(targets.map((node) => this.offer(replica, node, signal)));
       // A node refuses to vouch during its own grace period.
       if (outcomes.includes("stored")) this.copyAgainMs = clock.nowMs() + Math.max(graceMs, TRIM_RETRY_MS);
@@ -128,18 +126,6 @@ export class Handover {
     const hasFreed = this.trim.status().deleted > deletedBefore;
     if (hasFreed) this.copyAgainMs = Number.NEGATIVE_INFINITY;
     return hasFreed;
-  }
-
-  /** A permit may have to write a tombstone, for which this drive can be too full. Other replicas must still move. */
-  private async isPermitted({ key, statuses }: Replica, signal: AbortSignal): Promise<boolean> {
-    const { permitRepair, log } = this.options;
-    try {
-      return (await permitRepair(key, statuses, signal)) === "now";
-    } catch (error) {
-      if (signal.aborted) throw error;
-      log.debug({ key, err: error }, `could not tell whether a clean-up has collected ${key}: ${messageOf(error)}`);
-      return false;
-    }
   }
 
   /** Returns whether it removed any. A failure stops nothing, because another removal may make room for that one. */
@@ -243,7 +229,7 @@ function replicaOf(key: Key, statuses: ReplicaStatuses, view: ClusterView): Repl
   const holders = candidates.filter(({ uuid }) => statuses.get(uuid)?.state === "present");
   const lacking = candidates.filter(({ uuid }) => lacks(statuses.get(uuid)));
   const refusing = lacking.filter(({ uuid }) => statuses.get(uuid)?.deleted);
-  return { key, sizeBytes: own.sizeBytes, statuses, holders, lacking, refusing };
+  return { key, sizeBytes: own.sizeBytes, holders, lacking, refusing };
 }
 
 /** Prefers nodes that have a replica already, and then those that repair would choose. */

@@ -24,14 +24,7 @@ const BULKY_MIN_BYTES = 64 * KIB;
  */
 const STATUS_MAX_AGE_MS = 250;
 
-/**
- * `later`: it is not known yet whether the blob should exist. `deleted`: it should not, and the own replica is gone.
- */
-export type RepairPermit = "now" | "later" | "deleted";
-
 export interface RepairOptions extends Services {
-  /** Asked before a blob is copied, because a clean-up may have collected it. */
-  readonly permitRepair: (key: Key, statuses: ReplicaStatuses, signal: AbortSignal) => Promise<RepairPermit>;
   readonly view: () => ClusterView;
   readonly rate: Pick<RateLimit, "take">;
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
@@ -136,9 +129,6 @@ export class Repair {
       return { key, result: "in transit", copies: plan.holders.length, sentBytes: 0, error: null };
     }
     try {
-      const permit = plan.targets.length > 0 ? await this.options.permitRepair(key, statuses, signal) : "now";
-      if (permit === "deleted") return { key, result: "gone", copies: 0, sentBytes: 0, error: null };
-      if (permit === "later") throw new Error("a clean-up has deleted it, and it may not have been stored again");
       return await this.carryOut(key, view, plan, signal);
     } catch (error) {
       if (signal.aborted) throw error;

@@ -35,13 +35,13 @@ import {
   type StoredBlob,
 } from "../storage/backend.ts";
 import type { Inventory } from "../storage/inventory.ts";
+import { type BlobFates, type BlobUse, refusesReplica } from "./blob-fates.ts";
 import { describeReplica } from "./describe.ts";
 import { Fingerprints, fingerprintOf } from "./fingerprints.ts";
 import { endsWithFooter, FooterCheck } from "./footer.ts";
 import { InTransit } from "./in-transit.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
 import { ReadDeadlines } from "./read-deadlines.ts";
-import { RecentUses } from "./recent-uses.ts";
 import { ReplicaReader } from "./replica-reader.ts";
 import { isStage, stageInTime } from "./staged-upload.ts";
 import { TrimMarks } from "./trim-marks.ts";
@@ -62,11 +62,7 @@ export interface LocalPeerOptions {
   readonly isIncomplete: () => boolean;
   readonly writes: Pick<WriteState, "assertAccepts" | "isDraining" | "begun" | "durable" | "charge">;
   readonly onQuarantined: (key: Key) => void;
-  /** Returns why no replica of the blob may be stored, or null if one may. */
-  readonly deletionOf: (key: Key) => Deletion | null;
-  readonly tombstoneOf: (key: Key) => Tombstone | null;
-  /** Called when a blob with a tombstone is stored again. The commit does not wait for it. */
-  readonly onStoredAgain: (key: Key) => void;
+  readonly fates: BlobFates;
   readonly fingerprints?: Fingerprints;
   readonly clock: Clock;
   readonly log: Logger;
@@ -85,7 +81,6 @@ export class LocalPeer implements Peer {
   private readonly mutex = new KeyedMutex();
   readonly marks = new TrimMarks();
   readonly inTransit = new InTransit();
-  readonly uses: RecentUses;
   private readonly reader: ReplicaReader;
   private readonly deadlines: ReadDeadlines;
   private readonly footers = new FooterCheck();
@@ -100,7 +95,6 @@ export class LocalPeer implements Peer {
   constructor(options: LocalPeerOptions) {
     this.options = { ...options, clock: patient(options.clock) };
     this.uuid = options.uuid;
-    this.uses = new RecentUses(options.clock, memorySizes().recentUsesBytes);
     this.deadlines = new ReadDeadlines(this.options.clock);
     this.reader = new ReplicaReader({
       uuid: options.uuid,
@@ -233,24 +227,24 @@ export class LocalPeer implements Peer {
   commitStage(
     key: Key,
     stage: Pick<Stage, "commit" | "sizeBytes" | "inMemory">,
-    purpose?: ReplicaPurpose,
+    purpose: ReplicaPurpose = "upload",
   ): Promise<CommitOutcome> {
+    const { fates } = this.options;
     return this.mutex.run(key, async () => {
       await this.resolve(key);
       // Nothing else may wait between this and the commit, or a check of the free space would miss these bytes.
       const checking = this.options.writes.charge(stage.sizeBytes, purpose);
       if (checking) await checking;
-      this.checkDeleted(key);
+      this.checkDeleted(key, purpose);
       if (this.options.writes.isDraining) throw new CaskError("READ_ONLY", `node ${this.uuid} is draining`);
       this.marks.takeBack(key);
-      // A clean-up deletes no data of objects, and a flood of small ones would make every blob look used.
+      // A clean-up marks no data of objects, which saves their uploads a lookup.
       const bytes = stage.inMemory?.();
       const mayBeStandalone = !(bytes && endsWithFooter(bytes));
-      if (mayBeStandalone) this.uses.note(key);
       this.activeCommits++;
       try {
         const outcome = await stage.commit(key);
-        if (mayBeStandalone && this.knownTombstone(key)) this.options.onStoredAgain(key);
+        if (mayBeStandalone && fates.isEndangered(key)) await fates.noteUse(key, "store");
         return outcome;
       } finally {
         this.activeCommits--;
@@ -292,14 +286,14 @@ export class LocalPeer implements Peer {
   }
 
   /** Throws DELETED if no replica of the blob may be stored. */
-  checkDeleted(key: Key): void {
-    if (this.options.deletionOf(key)) throw new CaskError("DELETED", `${key} was deleted`);
+  checkDeleted(key: Key, purpose: ReplicaPurpose): void {
+    if (refusesReplica(this.options.fates, key, purpose)) throw new CaskError("DELETED", `${key} was deleted`);
   }
 
   /** Returns null if the metadata can't be read, because downloads by hash and repair must work without it. */
   knownDeletion(key: Key): Deletion | null {
     try {
-      return this.options.deletionOf(key);
+      return this.options.fates.deletionOf(key);
     } catch (error) {
       this.options.log.debug({ key, err: error }, "could not look up whether a blob was deleted");
       return null;
@@ -307,11 +301,11 @@ export class LocalPeer implements Peer {
   }
 
   /** Like `knownDeletion`, for the tombstone of a clean-up. */
-  knownTombstone(key: Key): Tombstone | null {
+  private knownTombstone(key: Key): Tombstone | null {
     try {
-      return this.options.tombstoneOf(key);
+      return this.options.fates.tombstoneOf(key);
     } catch (error) {
-      this.options.log.debug({ key, err: error }, "could not look up whether a blob was collected");
+      this.options.log.debug({ key, err: error }, "could not look up whether a clean-up has deleted a blob");
       return null;
     }
   }
@@ -321,11 +315,22 @@ export class LocalPeer implements Peer {
     return this.mutex.run(key, () => this.removeLocked(key));
   }
 
-  /** Like `remove`, unless the replica was used since a monotonic time. Returns whether it is gone. */
-  removeUnused(key: Key, cutoffMs: number): Promise<boolean> {
+  /** Like `remove`, unless a use has removed the tombstone that a clean-up has written. Returns whether it is gone. */
+  removeCondemned(key: Key): Promise<boolean> {
     return this.mutex.run(key, async () => {
-      if (this.uses.mayHaveSince(key, cutoffMs)) return false;
+      if (this.options.fates.tombstoneOf(key) === null) return false;
       await this.removeLocked(key);
+      return true;
+    });
+  }
+
+  /** Saves the replica from any clean-up that has marked its blob so far. Returns false if there is none. */
+  spare(key: Key, use: BlobUse): Promise<boolean> {
+    const { fates } = this.options;
+    return this.mutex.run(key, async () => {
+      await this.resolve(key);
+      if (!(await this.stat(key))) return false;
+      if (fates.isEndangered(key)) await fates.noteUse(key, use);
       return true;
     });
   }

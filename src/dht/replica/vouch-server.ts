@@ -2,6 +2,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { ClusterView } from "../cluster/cluster-view.ts";
 import type { Vouch, VouchRequest } from "../peer/peer.ts";
+import type { BlobFates } from "./blob-fates.ts";
 import type { LocalPeer } from "./local-peer.ts";
 import type { MarkWatch } from "./trim-marks.ts";
 import { verify } from "./verify.ts";
@@ -9,7 +10,8 @@ import type { WriteState } from "./write-state.ts";
 
 export interface VouchServerOptions {
   readonly view: () => ClusterView;
-  readonly replicas: Pick<LocalPeer, "marks" | "openReplica" | "isStored" | "store" | "uses">;
+  readonly replicas: Pick<LocalPeer, "marks" | "openReplica" | "isStored" | "store" | "spare">;
+  readonly fates: Pick<BlobFates, "isEndangered">;
   readonly writes: Pick<WriteState, "isDraining" | "inConflict">;
   /** Nothing is confirmed for this time: an earlier delete may still reach the store. */
   readonly trimGraceMs: number;
@@ -58,10 +60,10 @@ export class VouchServer {
   private async vouchFor(watch: Readonly<MarkWatch>): Promise<Vouch> {
     if (watch.wasMarked) return NO("is trimming it too");
     const { key } = watch;
-    const { replicas } = this.options;
-    // The other node is about to rely on this replica, and its own may be the one that an upload has just stored.
-    replicas.uses.note(key);
+    const { replicas, fates } = this.options;
     try {
+      // The other node is about to delete its replica, which may be the only one that a use has saved from a clean-up.
+      if (fates.isEndangered(key)) await replicas.spare(key, "store");
       const copy = await replicas.openReplica(key);
       if (!copy) return NO("has no replica");
       if (!(await verify(copy.body, key))) return NO("its replica is corrupt");

@@ -15,6 +15,7 @@ import { UnknownMembers } from "../../dht/blobs/unknown-members.ts";
 import { UploadJournal } from "../../dht/blobs/upload-journal.ts";
 import { SlowPeers } from "../../dht/cluster/slow-peers.ts";
 import { ReadRepair } from "../../dht/repair/read-repair.ts";
+import { type BlobFates, mayBeEndangered } from "../../dht/replica/blob-fates.ts";
 import { endsWithFooter } from "../../dht/replica/footer.ts";
 import { VouchServer } from "../../dht/replica/vouch-server.ts";
 import { BlobCache } from "../../dht/storage/blob-cache.ts";
@@ -38,13 +39,14 @@ interface BlobsOptions extends Omit<Replicas, "identity">, Pick<Members, "cluste
 export async function buildBlobs(options: BlobsOptions) {
   const { backend, localPeer, queue, gaps, writes, cluster, heartbeat, config, clock, random, log } = options;
   const { CASK_MAX_UPLOAD_SIZE: maxUploadBytes, CASK_TRIM_GRACE: trimGraceMs } = config;
-  const { siblingDrives } = options;
+  const { siblingDrives, fates } = options;
   const view = () => cluster.view();
   const cache = new BlobCache(config.CASK_CACHE_BYTES);
+  const cacheOfUnmarked = withoutEndangered(cache, fates);
   const readRepair = new ReadRepair(queue, clock);
   const get = new Get({
     view,
-    cache: cacheOfDownloads(cache, localPeer),
+    cache: cacheOfUnmarked,
     readOwn: (key, ms, fingerprint) => localPeer.tryReadSmall(key, ms, undefined, fingerprint),
     mayBeHere: (key) => backend.mayBeHere(key),
     siblings: siblingDrives && new SiblingReplicas(siblingDrives, log),
@@ -60,7 +62,7 @@ export async function buildBlobs(options: BlobsOptions) {
   const lateUploads = new LateUploads(memorySizes().stagedBytes / 2);
   const replication = { slowPeers, lateUploads, siblingDrives, inTransit: localPeer.inTransit, onUnderReplicated };
   const journal = new UploadJournal({ view, random });
-  const vouchServer = new VouchServer({ view, replicas: localPeer, writes, trimGraceMs, clock });
+  const vouchServer = new VouchServer({ view, replicas: localPeer, fates, writes, trimGraceMs, clock });
   const unchecked = new UncheckedReplicas({ view, vouchServer, log });
   const removeReplica = async (key: Key) => {
     cache.delete(key);
@@ -90,23 +92,24 @@ export async function buildBlobs(options: BlobsOptions) {
     onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,
     journal,
-    uses: localPeer.uses,
+    fates,
     needsTwoZones,
     backend,
     writes,
-    cache,
+    cache: cacheOfUnmarked,
     maxUploadBytes,
     clock,
   });
   return { cache, get, put, removeReplica, journal, vouchServer, slowPeers, lateUploads, twins, twinsWorker };
 }
 
-/** A download that overlaps a clean-up must not put a collected blob back into the cache, which would serve it on. */
-function cacheOfDownloads(cache: BlobCache, localPeer: Replicas["localPeer"]) {
+/** A download from the cache looks for no mark or tombstone, so a blob that may have one must stay out of it. */
+function withoutEndangered(cache: BlobCache, fates: BlobFates): Pick<BlobCache, "get" | "takes" | "put"> {
   return {
-    get: (key: Key) => cache.get(key),
-    put(key: Key, bytes: Buffer) {
-      if (endsWithFooter(bytes) || localPeer.knownTombstone(key) === null) cache.put(key, bytes);
+    get: (key) => cache.get(key),
+    takes: (sizeBytes) => cache.takes(sizeBytes),
+    put(key, bytes) {
+      if (endsWithFooter(bytes) || !mayBeEndangered(fates, key)) cache.put(key, bytes);
     },
   };
 }

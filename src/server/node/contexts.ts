@@ -132,9 +132,10 @@ export function mainPortContexts(
   const { sessions, logins, browsers } = guards;
   const actions = new Actions({ ...base, cluster, random: parts.random });
   const page = { ...base, actions, cluster, version: BUILD, settings: config.shown };
+  const blobs = { ...base, cluster, get, put, fates: replicas.fates, blobReads: parts.cleanUp.blobReads, lostBlobs };
   return {
     browsers,
-    blobs: { ...base, cluster, get, put, lostBlobs },
+    blobs,
     files: {
       ...page,
       get,
@@ -143,7 +144,7 @@ export function mainPortContexts(
       s3Origins: config.CASK_S3_API_ORIGINS,
       ...pick(objectLayer, "multipart", "accessTimes", "cacheObjects", "uniqueObjects"),
     },
-    pages: { ...page, get, put, lostBlobs, dashboard, status, logins, sessions, logRing: parts.logRing },
+    pages: { ...page, ...blobs, dashboard, status, logins, sessions, logRing: parts.logRing },
     peers: {
       ...base,
       actions,

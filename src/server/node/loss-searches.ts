@@ -13,7 +13,7 @@ const LOOK_EVERY_MS = 1_000;
 export function buildLossSearches(parts: NodeParts) {
   const { config, metastore, members, foreground, clock, random, log } = parts;
   const { objects, replicator } = parts.objectLayer;
-  const { localPeer, backend } = parts.replicas;
+  const { localPeer, backend, fates } = parts.replicas;
   const shared = {
     view: () => members.cluster.view(),
     ownLosses: () => localPeer.quarantinedCount + backend.vanishedCount,
@@ -31,10 +31,11 @@ export function buildLossSearches(parts: NodeParts) {
     foreground,
     ...shared,
   });
-  const records = new LossRecords({ metastore, replicator });
+  const records = new LossRecords({ metastore, replicator, fates });
   const lostBlobs = new LostBlobs({
     records,
-    collected: parts.cleanUp.collected,
+    fates,
+    tombstones: parts.cleanUp.tombstones,
     metastore,
     replicator,
     backend,

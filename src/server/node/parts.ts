@@ -156,7 +156,9 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     inventory: backend,
     backend: opened.backend,
     cache: blobs.cache,
-    lastRemovalMs: () => members.cluster.lastRemovalMs,
+    fates: replicas.fates,
+    get: blobs.get,
+    removals: () => members.cluster.removalsDigest,
   });
   return {
     ...dependencies,
@@ -190,7 +192,6 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
     pendingResignation: () => parts.objectLayer.replicator.pendingResignation(),
     fetchBans: () => parts.objectLayer.replicator.pull("all"),
     isInUse: (key) => isOfLiveVersion({ backend: replicas.backend, metastore: parts.metastore }, key),
-    permitRepair: (key, statuses, signal) => parts.cleanUp.collected.permitRepair(key, statuses, signal),
     compact: segments ? (signal) => segments.compact(signal) : undefined,
     segments,
     settings: config,
@@ -206,7 +207,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
 }
 
 function buildHandover(
-  { config, opened, replicas, members, metrics, rates, cleanUp, clock, random, log }: Built,
+  { config, opened, replicas, members, metrics, rates, clock, random, log }: Built,
   { workers }: AntiEntropy,
 ): Worker {
   const handover = new Handover({
@@ -214,7 +215,6 @@ function buildHandover(
     inventory: replicas.backend,
     view: () => members.cluster.view(),
     rate: rates.newLimit("CASK_REPAIR_RATE"),
-    permitRepair: (key, statuses, signal) => cleanUp.collected.permitRepair(key, statuses, signal),
     beginErasure: () => opened.segments?.beginErasure(),
     graceMs: config.CASK_TRIM_GRACE,
     dryRun: config.CASK_TRIM_DRY_RUN,

@@ -8,6 +8,7 @@ import { WriteState } from "../../dht/replica/write-state.ts";
 import { Inventory } from "../../dht/storage/inventory.ts";
 import type { OpenedBackend } from "../../dht/storage/open.ts";
 import type { MetadataStore } from "../../model/metadata/store/metadata-store.ts";
+import { storedFates } from "../../model/objects/standalone/stored-fates.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 
 /** This node's replicas. Needs no other node. */
@@ -17,15 +18,7 @@ export type Replicas = Awaited<ReturnType<typeof buildReplicas>>;
 export async function buildReplicas(
   { config, machine, wiring, clock, random, log }: Required<NodeDependencies>,
   { backend: inner, segments }: OpenedBackend,
-  {
-    isAlone,
-    metrics,
-    metastore,
-  }: {
-    isAlone: boolean;
-    metrics: Metrics;
-    metastore: Pick<MetadataStore, "deletionOf" | "tombstoneOf" | "write" | "backlog" | "room">;
-  },
+  { isAlone, metrics, metastore }: { isAlone: boolean; metrics: Metrics; metastore: MetadataStore },
 ) {
   const backend = new Inventory({ ...wiring.inventory, inner, known: segments?.known, pause: machine.pause });
   const identity = await Identity.load({
@@ -67,6 +60,7 @@ export async function buildReplicas(
   await writes.look(); // the first announcement needs the free space
   const queue = new RepairQueue(wiring.repairQueue);
   const gaps = new ReplicaGaps(clock);
+  const fates = storedFates(metastore);
   const localPeer = new LocalPeer({
     uuid: identity.uuid,
     backend,
@@ -76,14 +70,9 @@ export async function buildReplicas(
       metrics.quarantines.inc();
       queue.add(key, 1); // the number of good replicas is unknown and may be low
     },
-    deletionOf: (key) => metastore.deletionOf(key),
-    tombstoneOf: (key) => metastore.tombstoneOf(key),
-    onStoredAgain: (key) =>
-      void metastore.write("removeTombstones", [key]).catch((error: unknown) => {
-        log.warn({ key, err: error }, `could not note that a collected blob was stored again: ${messageOf(error)}`);
-      }),
+    fates,
     clock,
     log,
   });
-  return { backend, identity, writes, queue, gaps, localPeer };
+  return { backend, identity, writes, queue, gaps, fates, localPeer };
 }

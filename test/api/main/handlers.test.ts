@@ -73,7 +73,12 @@ describe.each([
       close,
       sent,
       done: getBlob(
-        stub({ get, objects: { bans: { assertAllowed } }, access: { mayEverybody: () => true } }),
+        stub({
+          get,
+          objects: { bans: { assertAllowed } },
+          blobReads: { note: async () => undefined },
+          access: { mayEverybody: () => true },
+        }),
         request(method, headers),
         res,
         KEY,

@@ -81,7 +81,8 @@ test("a node hashes a reported replica, even while it is too new to vouch", asyn
   const view = viewOf({ peers: [new FakePeer("n0"), other], replication: 2 });
   const vouchServer = new VouchServer({
     view: () => view,
-    replicas: stub({ marks: new TrimMarks(), uses: { note: () => undefined }, openReplica }),
+    ...IDLE.localPeer,
+    replicas: stub({ marks: new TrimMarks(), openReplica }),
     writes: { isDraining: false, inConflict: false },
     trimGraceMs: 300_000,
     clock: new ManualClock(),

@@ -51,7 +51,6 @@ async function setUp() {
     log,
   });
   const service = new AntiEntropy({
-    permitRepair: IDLE.repair.permitRepair,
     backend,
     segments: null,
     localPeer,
@@ -199,7 +198,6 @@ describe("with parts that do nothing", () => {
     const rates = new BackgroundRates({ CASK_REPAIR_RATE: 1e9, CASK_SCRUB_RATE: 1e9 }, clock);
     const service = new AntiEntropy(
       stub({
-        permitRepair: IDLE.repair.permitRepair,
         rates,
         backend,
         localPeer: own,

@@ -3,7 +3,6 @@ import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import { TRIM_RETRY_MS } from "../../../src/core/limits.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { Handover } from "../../../src/dht/repair/handover.ts";
-import type { RepairPermit } from "../../../src/dht/repair/repair.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
@@ -34,11 +33,9 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
   const nothing = async () => undefined;
   const volume = { freeBytes: 99, keepFreeBytes: 200, totalBytes: 1_000 };
   const clock = new ManualClock();
-  const permitRepair = jest.fn<Promise<RepairPermit>, []>(IDLE.handover.permitRepair);
   const handover = new Handover(
     stub({
       ...IDLE.handover,
-      permitRepair,
       view: () => views.current,
       localPeer: {
         store: own.store,
@@ -58,7 +55,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
       log: silentLogger(),
     }),
   );
-  return { own, b, c, spare, clock, views, permitRepair, step: () => handover.step(new AbortController().signal) };
+  return { own, b, c, spare, clock, views, step: () => handover.step(new AbortController().signal) };
 }
 
 function purge(peer: FakePeer): void {
@@ -81,22 +78,6 @@ test.each([
   await step();
   expect(own.blobs.size).toBe(2);
   expect(spare.blobs.size).toBe(0);
-});
-
-test("copies no blob that a clean-up is deleting", async () => {
-  const { own, spare, permitRepair, step } = setUp();
-  permitRepair.mockResolvedValue("later");
-  await step();
-  expect(own.blobs.size).toBe(2);
-  expect(spare.blobs.size).toBe(0);
-});
-
-test("moves another replica if it can't tell whether a clean-up has collected one", async () => {
-  const { own, spare, permitRepair, step } = setUp();
-  permitRepair.mockRejectedValueOnce(new CaskError("NO_SPACE", "no room for a tombstone"));
-  await step();
-  expect(own.blobs.size).toBe(1);
-  expect(spare.blobs.size).toBe(1);
 });
 
 test("keeps a replica for which the new holder does not vouch", async () => {

@@ -72,6 +72,7 @@ async function setUp({ started = true } = {}) {
     log: silentLogger(),
   });
   const server = new VouchServer({
+    ...IDLE.localPeer,
     view: () => viewOf({ peers: peers(), replication: 2, ...outside.view }),
     replicas: store,
     writes: {

@@ -66,7 +66,7 @@ const BLOB_PROBES = [
   http(`GET /file/${BLOB_HASH}/`),
   http(`GET /file/${BLOB_HASH}/copies/`),
   http(`GET /share/${BLOB_HASH}/`),
-  http("POST /blobs/missing/", { body: { keys: [BLOB_HASH] } }),
+  http("POST /backup/missing/", { body: { keys: [BLOB_HASH] } }),
   http("POST /blobs/clean-up/", { body: { older_than_ms: 0 }, captures: /"run":"(?<run>[\w-]+)/ }),
   http("POST /blobs/clean-up/delete/", {
     headers: { "content-type": "application/json" },

@@ -1,4 +1,5 @@
 import type { Refusals } from "../../../src/dht/repair/refusals.ts";
+import type { BlobFates } from "../../../src/dht/replica/blob-fates.ts";
 import type { MetadataHooks, MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
 import { Wiring } from "../../../src/server/node/wiring.ts";
 import { stub } from "./stub.ts";
@@ -9,6 +10,15 @@ export function unwired(): Wiring {
 }
 
 export const NO_REFUSALS = stub<Refusals>({ note: () => undefined, has: () => false, hasEver: () => false });
+
+/** No blob has ended, or is about to. */
+export const NO_FATES: BlobFates = {
+  deletionOf: () => null,
+  tombstoneOf: () => null,
+  isLossAccepted: () => false,
+  isEndangered: () => false,
+  noteUse: async () => undefined,
+};
 
 /** For `ended`: no lifecycle rule spares an upload. */
 export const noneSpared = () => false;
@@ -21,11 +31,11 @@ export const IDLE = {
     reservedBytes: () => 0,
     metadata: { isFull: false, isStuck: false },
   },
-  localPeer: { deletionOf: () => null, tombstoneOf: () => null, onStoredAgain: () => undefined },
+  localPeer: { fates: NO_FATES },
   sqliteFile: { onDamaged: () => undefined },
   segments: { hasRoomFor: async () => true },
   put: {
-    uses: { note: () => undefined },
+    fates: NO_FATES,
     onStored: () => undefined,
     onUnderReplicated: () => undefined,
     onUnchecked: () => undefined,
@@ -34,8 +44,8 @@ export const IDLE = {
   heartbeat: { onClusterId: () => undefined },
   incoming: { assertSameCluster: async () => undefined },
   feedQuery: { authorize: () => undefined },
-  handover: { beginErasure: () => undefined, permitRepair: async () => "now" as const },
-  repair: { refusals: NO_REFUSALS, permitRepair: async () => "now" as const },
+  handover: { beginErasure: () => undefined },
+  repair: { refusals: NO_REFUSALS },
   reconcile: {
     refusals: NO_REFUSALS,
     deletionOf: () => null,

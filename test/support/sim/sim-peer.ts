@@ -98,7 +98,7 @@ export class SimPeer implements RemotePeer, MemberRequests {
     const transferMs = network.replicaMs(from, this.baseUrl);
     if (transferMs > 0) await network.transfer(caller, transferMs);
     return this.call(async (node) => {
-      node.localPeer.checkDeleted(key);
+      node.localPeer.checkDeleted(key, purpose ?? "upload");
       return node.localPeer.put(
         key,
         { sizeBytes: bytes.length, read: () => inPieces(bytes, cutAt) },

@@ -50,7 +50,7 @@ export function getBlob(
   req: IncomingMessage,
   res: ServerResponse,
   key: Key,
-  { isInternal = false, headers = {} } = {},
+  { isInternal = false, isBackup = false, headers = {} } = {},
 ): Promise<void> {
   const isRange = req.method === "GET" && req.headers.range !== undefined;
   const isPublic = context.access.mayEverybody(req, READING_BLOBS);
@@ -58,7 +58,7 @@ export function getBlob(
   const own = type ? { "content-type": type, ...headers } : headers;
   return serveBlob(req, res, {
     key,
-    content: publicContent(context, key, isRange),
+    content: publicContent(context, key, { isRange, isBackup }),
     isInternal,
     headers: isPublic ? own : { ...PRIVATE_BLOB_HEADERS, ...own },
     stallMs: context.writeTimeoutMs,

@@ -16,24 +16,31 @@ export function mayServeAtOnce({ objects }: Pick<BlobContext, "objects">, key: K
   return !endsWithFooter(bytes) && !objects.bans.mayHave(key);
 }
 
-/** Clients can't fetch blobs that belong to objects, or that were deleted by their hash. */
-export function publicContent(context: BlobContext, key: Key, isRange: boolean): Content {
-  const { get, objects } = context;
+/**
+ * Clients can't fetch blobs that belong to objects, or that were deleted by their hash. Their reads save a blob from a
+ * clean-up. Those of a backup don't, because it reads every blob.
+ */
+export function publicContent(context: BlobContext, key: Key, { isRange = false, isBackup = false } = {}): Content {
+  const { get, objects, blobReads } = context;
+  const admit = async () => {
+    await objects.bans.assertAllowed(key);
+    if (!isBackup) await blobReads.note(key);
+  };
   return {
     getCached() {
       const opened = get.getCached(key);
       return opened && mayServeAtOnce(context, key, opened.bytes) ? opened : null;
     },
     async open(signal) {
-      await objects.bans.assertAllowed(key);
+      await admit();
       return refuseObjectData(key, await get.open(key, signal));
     },
     async openRange(sizeBytes, range, signal) {
-      await objects.bans.assertAllowed(key);
+      await admit();
       return refuseObjectData(key, await get.openRange(key, sizeBytes, range, signal));
     },
     async size(signal) {
-      await objects.bans.assertAllowed(key);
+      await admit();
       const sizeBytes = isRange ? await get.size(key, signal) : 0;
       if (!isSmall(sizeBytes)) return sizeBytes; // `openRange` refuses it
       const opened = await refuseObjectData(key, await get.open(key, signal));

@@ -18,7 +18,7 @@ export async function shareBlob(context: BlobContext, req: IncomingMessage, res:
   const accessKey = access.keyFor(req);
   const until = endOfLink(context, accessKey, query);
   const path = pathOfBlob(blob, query.get("name") ?? "");
-  await publicContent(context, blob, false).size(closeSignal(res)); // rejects as a download would
+  await publicContent(context, blob).size(closeSignal(res)); // rejects as a download would
   if (!accessKey || access.mayEverybody(req, READING_BLOBS)) {
     return sendJson(res, 200, { path, expires: null } satisfies SharedLink);
   }

@@ -201,8 +201,9 @@ export async function putLocal(
   res: ServerResponse,
   key: Key,
 ): Promise<void> {
-  context.localPeer.checkDeleted(key); // before the body is read
-  const endTransit = context.localPeer.inTransit.begin(key, acceptedPurpose(context, req));
+  const purpose = acceptedPurpose(context, req);
+  context.localPeer.checkDeleted(key, purpose); // before the body is read
+  const endTransit = context.localPeer.inTransit.begin(key, purpose);
   const { store, outcome } = await storeReplica(context, req, key).finally(endTransit);
   res.setHeader(HEADER.store, store);
   res.setHeader(HEADER.outcome, outcome);

@@ -114,7 +114,9 @@ export async function sendContent(
 ): Promise<void> {
   const key = parseKey(req.params["key"] as string);
   const isStandalone = req.query["size"] === undefined && req.query["blob"] === undefined;
-  if (isStandalone) return getBlob(context, req, res, key, { isInternal, headers: { "cache-control": "no-store" } });
+  if (isStandalone) {
+    return getBlob(context, req, res, key, { isInternal, isBackup: true, headers: { "cache-control": "no-store" } });
+  }
   const sizeBytes = sizeIn(req, "size");
   const blobBytes = sizeIn(req, "blob");
   if (sizeBytes >= blobBytes) throw new CaskError("BAD_REQUEST", "blob: expected more bytes than size");

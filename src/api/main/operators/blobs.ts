@@ -1,7 +1,9 @@
 import { type Request, type Response, Router } from "express";
+import { CLEAN_UP_DEFAULTS } from "../../../client/clean-up.ts";
 import { CaskError } from "../../../core/errors.ts";
-import { formatCount } from "../../../core/format.ts";
 import { parseKey } from "../../../core/key.ts";
+import { DAY_MS } from "../../../core/limits.ts";
+import { LIST_ID_MAX_CHARS } from "../../../dht/peer/clean-up-protocol.ts";
 import { isAmount, type Json } from "../../../dht/peer/protocol.ts";
 import { parseHasRequest } from "../../../dht/peer/repair-protocol.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
@@ -14,6 +16,7 @@ import { limitIn } from "../objects/list-objects.ts";
 import { operation } from "./operation.ts";
 
 const PAGE_MAX_COUNT = 1_000;
+const DURATION_MAX_MS = 36_500 * DAY_MS;
 
 /** These routes are for operators, because whoever knows a hash can fetch its blob. */
 export function blobRoutes(context: OperatorContext): Router {
@@ -32,22 +35,35 @@ export function blobRoutes(context: OperatorContext): Router {
 }
 
 /** `POST /blobs/clean-up/` */
-async function beginCleanUp({ cleanUp }: OperatorContext, given: Json, res: Response): Promise<void> {
-  assertKnown("field", Object.keys(given), ["older_than_ms", "secret"]);
-  const olderThanMs = given["older_than_ms"];
-  if (!isAmount(olderThanMs)) throw new CaskError("BAD_REQUEST", "older_than_ms: expected a whole number, at least 0");
-  sendJson(res, 200, { run: await cleanUp.begin(olderThanMs, closeSignal(res)) });
+async function beginCleanUp({ cleanUp, blobCounter }: OperatorContext, given: Json, res: Response): Promise<void> {
+  assertKnown("field", Object.keys(given), ["older_than_ms", "up_to", "list", "secret"]);
+  const olderThanMs = durationIn(given, "older_than_ms") ?? CLEAN_UP_DEFAULTS.olderThanMs;
+  const { up_to: upTo = CLEAN_UP_DEFAULTS.upTo, list } = given;
+  if (typeof upTo !== "number" || upTo < 0 || upTo > 1) {
+    throw new CaskError("BAD_REQUEST", "up_to: expected a share from 0 to 1, such as 0.4");
+  }
+  if (list !== undefined && (typeof list !== "string" || list.length > LIST_ID_MAX_CHARS)) {
+    throw new CaskError("BAD_REQUEST", `list: expected a digest of the list, of up to ${LIST_ID_MAX_CHARS} characters`);
+  }
+  const signal = closeSignal(res);
+  const stored = upTo < 1 ? await blobCounter.count(signal) : undefined;
+  const limit = stored && { count: Math.floor(upTo * stored.count), bytes: Math.floor(upTo * stored.bytes) };
+  sendJson(res, 200, { run: await cleanUp.begin({ olderThanMs, limit, list }, signal) });
 }
 
 /** `POST /blobs/clean-up/delete/` */
-async function deleteUnused({ cleanUp, log }: OperatorContext, given: Json, res: Response): Promise<void> {
-  assertKnown("field", Object.keys(given), ["run", "keys", "dry_run", "secret"]);
+async function deleteUnused({ cleanUp }: OperatorContext, given: Json, res: Response): Promise<void> {
+  assertKnown("field", Object.keys(given), ["run", "keys", "list_age_ms", "dry_run", "secret"]);
   const isDryRun = given["dry_run"] ?? false;
   if (typeof isDryRun !== "boolean") throw new CaskError("BAD_REQUEST", "dry_run: expected true or false");
-  const keys = parseHasRequest(given);
-  const result = await cleanUp.deleteBatch(String(given["run"]), keys, { isDryRun, signal: closeSignal(res) });
-  if (!isDryRun) log.info({}, `a clean-up deleted ${formatCount(result.deleted.length, "blob")}`);
-  sendJson(res, 200, result);
+  const options = { listAgeMs: durationIn(given, "list_age_ms") ?? 0, isDryRun, signal: closeSignal(res) };
+  sendJson(res, 200, await cleanUp.deleteBatch(String(given["run"]), parseHasRequest(given), options));
+}
+
+function durationIn(given: Json, field: string): number | undefined {
+  const ms = given[field];
+  if (ms === undefined || (isAmount(ms) && ms <= DURATION_MAX_MS)) return ms;
+  throw new CaskError("BAD_REQUEST", `${field}: expected a whole number, from 0 to the milliseconds of 100 years`);
 }
 
 /** `GET /blobs/?after=&limit=` */
@@ -59,10 +75,10 @@ async function listBlobs(context: OperatorContext, req: Request, res: Response):
   sendJson(res, 200, await context.blobListing.page(after, limit, closeSignal(res)));
 }
 
-/** `POST /blobs/missing/`: a backup names blobs of its last snapshot that no node has listed. */
+/** `POST /backup/missing/`: a backup names blobs of its last snapshot that no node has listed. */
 export async function answerMissingBlobs({ lostBlobs }: OperatorContext, given: Json, res: Response): Promise<void> {
   assertKnown("field", Object.keys(given), ["keys", "accept_loss", "secret"]);
   const acceptsLoss = given["accept_loss"] === true;
-  const { givenUp, collected } = await lostBlobs.report(parseHasRequest(given), acceptsLoss, closeSignal(res));
-  sendJson(res, 200, { given_up: givenUp, collected } satisfies MissingBlobsAnswer);
+  const givenUp = await lostBlobs.report(parseHasRequest(given), acceptsLoss, closeSignal(res));
+  sendJson(res, 200, { given_up: givenUp } satisfies MissingBlobsAnswer);
 }

@@ -1,4 +1,5 @@
 import { toJsonSchemaDefs } from "@valibot/to-json-schema";
+import { CLEAN_UP_DEFAULTS } from "../../../client/clean-up.ts";
 import { GRANTED_RIGHTS, PURPOSES } from "../../../core/grants.ts";
 import { openApiPath } from "../../schemas/routes.ts";
 import { RESPONSES } from "./response-schemas.ts";
@@ -220,19 +221,24 @@ const cleanUpPaths = {
   [openApiPath("clean-up")]: {
     post: operation(
       "beginCleanUp",
-      "Begin a clean-up, which spares the blobs that were uploaded within `older_than_ms` or are uploaded from now on",
+      "Begin a run of the clean-up, before you ask your database which blobs are unused",
       { 200: { description: "All nodes take part", content: json("BegunCleanUp") } },
-      jsonBody(["older_than_ms"], { older_than_ms: size }),
+      jsonBody([], {
+        older_than_ms: { ...size, default: CLEAN_UP_DEFAULTS.olderThanMs },
+        up_to: { type: "number", minimum: 0, maximum: 1, default: CLEAN_UP_DEFAULTS.upTo },
+        list: text,
+      }),
     ),
   },
   [openApiPath("clean-up-delete")]: {
     post: operation(
       "deleteUnusedBlobs",
-      "Delete blobs that the clean-up does not spare, without banning them",
+      "Mark unused blobs, and delete those that have been marked and unused for `older_than_ms`",
       { 200: { description: "What has happened to each blob", content: json("CleanUpResult") } },
       jsonBody(["run", "keys"], {
         run: text,
         keys: { type: "array", items: key, maxItems: 1_000 },
+        list_age_ms: size,
         dry_run: { type: "boolean" },
       }),
     ),

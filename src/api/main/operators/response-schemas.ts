@@ -63,9 +63,18 @@ export const RESPONSES = {
   CleanUpResult: v.pipe(
     v.strictObject({
       deleted: v.array(key),
-      kept: v.array(v.strictObject({ key, reason: v.picklist(["recent", "object", "unreadable"]) })),
+      kept: v.array(
+        v.strictObject({
+          key,
+          reason: v.picklist(["marked", "read", "recent", "used", "object", "unreadable"]),
+          due: v.optional(time),
+        }),
+      ),
     }),
-    v.description("`deleted`: the blobs that are not stored any more, or that a dry run would delete."),
+    v.description(
+      "`deleted`: the blobs that are not stored any more, or that a dry run would delete. " +
+        "`due`: a list that is made after this time can delete the marked blob.",
+    ),
   ),
   SharedLink: v.pipe(
     v.strictObject({ path: text, expires: v.nullable(time) }),

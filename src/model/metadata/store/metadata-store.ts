@@ -7,7 +7,7 @@ import { CaskError, fieldsOf, hasCode, messageOf } from "../../../core/errors.ts
 import type { Key } from "../../../core/key.ts";
 import type { Logger } from "../../../core/log.ts";
 import type { Random } from "../../../core/random.ts";
-import type { Deletion, Tombstone } from "../../../dht/peer/peer.ts";
+import type { Deletion } from "../../../dht/peer/peer.ts";
 import {
   type Bookmark,
   type ChangesEnd,
@@ -113,7 +113,7 @@ export class MetadataStore {
   private lastMs = 0;
   private readonly uploadWrites = { count: 0, lastMs: Number.NEGATIVE_INFINITY };
   /** Caches what every upload reads. Any write that is not part of an upload clears it. */
-  private known: { hasDeletedBlobs?: boolean; hasTombstones?: boolean; greatestId?: string } = {};
+  private known: { hasDeletedBlobs?: boolean; hasCleanedUp?: boolean; greatestId?: string } = {};
 
   constructor(options: MetadataStoreOptions, table: MetadataTable, writer?: TableWriter, walIndex?: WalIndex) {
     this.options = options;
@@ -496,9 +496,10 @@ export class MetadataStore {
     return this.known.hasDeletedBlobs ? this.table.deletionOf(blobHash) : null;
   }
 
-  tombstoneOf(blobHash: Key): Tombstone | null {
-    this.known.hasTombstones ??= this.table.hasTombstones();
-    return this.known.hasTombstones ? this.table.tombstoneOf(blobHash) : null;
+  /** False if no blob has a mark or a tombstone. */
+  get hasCleanedUp(): boolean {
+    this.known.hasCleanedUp ??= this.table.hasCleanedUp();
+    return this.known.hasCleanedUp;
   }
 }
 

@@ -1,6 +1,7 @@
 import { backlogState, clearStaged } from "./backlog/staged.ts";
 import { assertKnowsChangesSince, listForBackup } from "./backup-listing.ts";
 import { isFencedOff, standingFences } from "./bucket-fence.ts";
+import * as marks from "./clean-up-marks.ts";
 import * as decisions from "./decisions.ts";
 import * as pages from "./events/pages.ts";
 import { hasPurgedEvents } from "./events/purged-events.ts";
@@ -43,7 +44,8 @@ const QUERIES = {
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "bannedBlobs", "isDeleted", "hasEnded"),
   ...pick(gc, "deletionOf", "nextCollectedBlob", "hasDeletedBlobs", "hasOldDeletions", "bansSince"),
-  ...pick(tombstones, "hasTombstones", "tombstoneOf"),
+  ...pick(marks, "hasCleanedUp", "isEndangered", "marksOf"),
+  ...pick(tombstones, "tombstoneOf"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "purgeMark", "knownSinceMs", "bornMs"),
   ...pick(purgedPlaces, "hasPurgedPlaces", "purgedPage", "countInPlace"),
   ...pick(outgoing, "answer", "changes"),
@@ -109,7 +111,9 @@ const DESPITE_BACKLOG: ReadonlySet<string> = new Set<keyof typeof QUERIES>([
   "isDeleted",
   "deletionOf",
   // No backlog changes these.
-  "hasTombstones",
+  "hasCleanedUp",
+  "isEndangered",
+  "marksOf",
   "tombstoneOf",
   // No answer depends on these.
   "greatestId",

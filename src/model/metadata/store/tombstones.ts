@@ -1,6 +1,6 @@
 /**
  * The standalone blobs that a clean-up has deleted. Each node writes its own tombstones, and never replicates them.
- * They refuse no upload: they only tell a blob that was collected from one that was lost.
+ * They refuse no replica: they tell a blob that was deleted from one that was lost.
  */
 
 import { hexOf, type Key } from "../../../core/key.ts";
@@ -21,28 +21,26 @@ const SCHEMA = `
 const OLD_TOMBSTONES = "SELECT hash FROM tombstones WHERE since_ms < ? LIMIT ?";
 
 export function hasTombstones(db: SqliteFile): boolean {
-  const hasTable = db.getColumns("SELECT 1 FROM sqlite_schema WHERE name = 'tombstones'") !== undefined;
-  return hasTable && db.getColumns("SELECT 1 FROM tombstones LIMIT 1") !== undefined;
+  return db.defines("tombstones") && db.getColumns("SELECT 1 FROM tombstones LIMIT 1") !== undefined;
 }
 
-/** Call it only if `hasTombstones`. */
 export function tombstoneOf(db: SqliteFile, blobHash: Key): Tombstone | null {
+  if (!db.defines("tombstones")) return null;
   const select = "SELECT run, members FROM tombstones WHERE hash = unhex(?)";
   const row = db.getColumns<[run: number, members: number]>(select, hexOf(blobHash));
   return row ? { run: row[0], memberCount: row[1] } : null;
 }
 
-/** The tombstone of a later clean-up stays. */
-export function addTombstones(db: SqliteFile, blobHashes: readonly Key[], { run, memberCount }: Tombstone): void {
+export function createTombstones(db: SqliteFile): void {
   db.exec(SCHEMA);
-  const insert = `INSERT INTO tombstones VALUES (unhex(?), ?, ?, ?) ON CONFLICT DO UPDATE
-    SET run = excluded.run, members = excluded.members, since_ms = excluded.since_ms WHERE excluded.run >= run`;
-  for (const blobHash of blobHashes) db.run(insert, hexOf(blobHash), run, memberCount, db.nowMs);
 }
 
-export function removeTombstones(db: SqliteFile, blobHashes: readonly Key[]): void {
-  if (!hasTombstones(db)) return;
-  for (const blobHash of blobHashes) db.run("DELETE FROM tombstones WHERE hash = unhex(?)", hexOf(blobHash));
+export function addTombstone(db: SqliteFile, blobHash: Key, { run, memberCount }: Tombstone): void {
+  db.run("INSERT OR REPLACE INTO tombstones VALUES (unhex(?), ?, ?, ?)", hexOf(blobHash), run, memberCount, db.nowMs);
+}
+
+export function removeTombstone(db: SqliteFile, blobHash: Key): void {
+  if (db.defines("tombstones")) db.run("DELETE FROM tombstones WHERE hash = unhex(?)", hexOf(blobHash));
 }
 
 export function hasTombstonesBefore(db: SqliteFile, timeMs: number): boolean {

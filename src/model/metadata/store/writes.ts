@@ -4,6 +4,7 @@ import { apply, leaveTrace } from "./apply-answer.ts";
 import { endBacklog, stepBacklog } from "./backlog/application.ts";
 import * as staged from "./backlog/staged.ts";
 import * as changes from "./changes.ts";
+import * as marks from "./clean-up-marks.ts";
 import * as decisions from "./decisions.ts";
 import * as queues from "./events/queues.ts";
 import * as gc from "./gc.ts";
@@ -14,7 +15,6 @@ import { restoreDamaged } from "./row-repair.ts";
 import { leavingRoomForCheckpoint, requireRoom } from "./row-space.ts";
 import { end } from "./rows.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { addTombstones, removeTombstones } from "./tombstones.ts";
 import { retire } from "./version-vectors.ts";
 import { finishErasure, vacuum } from "./versions/erasure.ts";
 import * as horizons from "./versions/horizons.ts";
@@ -117,8 +117,10 @@ export const WRITES = {
   endRemoval: write(gc.endRemoval, LONG, LOCAL),
   purge: write(gc.purge, LONG, LOCAL),
   forgetOldDeletions: write(gc.forgetOldDeletions, LONG, LOCAL),
-  addTombstones: write(addTombstones, LONG, LOCAL, ANY_TIME),
-  removeTombstones: write(removeTombstones, LONG, LOCAL, ANY_TIME),
+  enterRun: write(marks.enterRun, LONG, LOCAL, ANY_TIME),
+  markBlobs: write(marks.markBlobs, LONG, LOCAL, ANY_TIME),
+  condemnBlobs: write(marks.condemnBlobs, LONG, LOCAL, ANY_TIME),
+  noteBlobUse: write(marks.noteBlobUse, LOCAL, ANY_TIME),
   reviveBlobs: write(reviveBlobs, LOCAL),
   requireRoom: write(requireRoom, ADDS_DATA, LOCAL, ANY_TIME, { renewsToken: false }),
   resizeLog: write(resizeLog, LONG, LOCAL, ANY_TIME, { renewsToken: false }),

@@ -1,5 +1,6 @@
 import { isKey, type Key } from "../../../core/key.ts";
-import { type Collection, collection } from "../../metadata/collection.ts";
+import type { BlobFates } from "../../../dht/replica/blob-fates.ts";
+import { collection } from "../../metadata/collection.ts";
 import type { RecordBatch } from "../../metadata/store/records.ts";
 import type { Uses } from "../services.ts";
 
@@ -11,25 +12,25 @@ export const ACCEPTED_LOSSES = collection("accepted-losses/", {});
 
 const PAGE_COUNT = 200;
 
-export type LossRecordsOptions = Uses<"metastore" | "replicator">;
+export interface LossRecordsOptions extends Uses<"metastore" | "replicator"> {
+  readonly fates: Pick<BlobFates, "isLossAccepted">;
+}
 
 /**
  * Shares what one node or one backup has found out about standalone blobs with all nodes. Intact blobs have no record.
  */
 export class LossRecords {
   private readonly options: LossRecordsOptions;
-  /** Cached, because each upload asks. */
-  private readonly existing: () => { readonly missing: boolean; readonly accepted: boolean };
+  private readonly firstMissing: () => readonly string[];
 
   constructor(options: LossRecordsOptions) {
     this.options = options;
     const { records } = options.metastore;
-    const hasAny = (kind: Collection<unknown>) => records.keys(kind, 1).length > 0;
-    this.existing = records.cached(() => ({ missing: hasAny(MISSING), accepted: hasAny(ACCEPTED_LOSSES) }));
+    this.firstMissing = records.cached(() => records.keys(MISSING, 1));
   }
 
   get hasMissing(): boolean {
-    return this.existing().missing;
+    return this.firstMissing().length > 0;
   }
 
   async missing(): Promise<Set<Key>> {
@@ -41,10 +42,6 @@ export class LossRecords {
       if (page.length < PAGE_COUNT) return new Set(keys.filter(isKey));
       await pacer.pause();
     }
-  }
-
-  isAccepted(key: Key): boolean {
-    return this.existing().accepted && this.options.metastore.records.get(ACCEPTED_LOSSES, key).state === "present";
   }
 
   noteMissing(keys: readonly Key[]): Promise<void> {
@@ -63,7 +60,7 @@ export class LossRecords {
   }
 
   forgetAccepted(keys: readonly Key[]): Promise<void> {
-    const accepted = keys.filter((key) => this.isAccepted(key));
+    const accepted = keys.filter((key) => this.options.fates.isLossAccepted(key));
     return this.write(accepted, (batch, key) => batch.delete(ACCEPTED_LOSSES, key));
   }
 

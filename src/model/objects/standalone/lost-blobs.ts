@@ -6,6 +6,7 @@ import { formatCount } from "../../../core/format.ts";
 import type { Key } from "../../../core/key.ts";
 import { MISSING_BLOBS_MAX_COUNT } from "../../../core/limits.ts";
 import { findLacks, type Lack, membersState, pauseMsAfter } from "../../../dht/repair/loss-search.ts";
+import { type BlobFates, excusesLoss } from "../../../dht/replica/blob-fates.ts";
 import { END_BYTES, endsWithFooter } from "../../../dht/replica/footer.ts";
 import type { Backend } from "../../../dht/storage/backend.ts";
 import { findReferences } from "../../metadata/store/blob-references.ts";
@@ -22,7 +23,8 @@ export interface LostBlob {
 
 export interface LostBlobsOptions extends Uses<"metastore" | "replicator" | "view" | "clock" | "log"> {
   readonly records: LossRecords;
-  readonly collected: Pick<Tombstones, "among">;
+  readonly fates: BlobFates;
+  readonly tombstones: Pick<Tombstones, "among">;
   readonly backend: Pick<Backend, "quarantinedKeys" | "quarantinedTails">;
   /** Changes when this node finds one of its replicas damaged or missing. */
   readonly ownLosses: () => number;
@@ -74,20 +76,19 @@ export class LostBlobs {
   }
 
   /**
-   * Takes hashes that a backup misses in the cluster. Returns those that it may drop, because an operator has deleted
-   * them, a clean-up has collected them, or the operator accepts their loss. Only a certain loss can be accepted.
+   * Takes hashes that a backup misses in the cluster. Returns those that it may drop, because an operator has banned
+   * them, a clean-up has deleted them, or the operator accepts their loss. Only a certain loss can be accepted.
    */
-  async report(keys: readonly Key[], acceptsLoss: boolean, signal: AbortSignal) {
-    if (!(await this.fetchDeletions())) return { givenUp: [], collected: [] };
-    const collected = await this.options.collected.among(keys, signal);
+  async report(keys: readonly Key[], acceptsLoss: boolean, signal: AbortSignal): Promise<Key[]> {
+    if (!(await this.fetchDeletions())) return [];
+    const cleanedUp = await this.options.tombstones.among(keys, signal);
     const lacking = await this.lacking(
-      keys.filter((key) => !collected.has(key)),
+      keys.filter((key) => !cleanedUp.has(key)),
       signal,
     );
     const lost = new Set(lacking.flatMap(({ key, state }) => (state === "lost" ? key : [])));
     if (lost.size > 0) await (acceptsLoss ? this.acceptLoss(lost) : this.noteLoss(lost));
-    const givenUp = keys.filter((key) => collected.has(key) || this.isGivenUp(key) || (acceptsLoss && lost.has(key)));
-    return { givenUp, collected: [...collected] };
+    return keys.filter((key) => cleanedUp.has(key) || this.isGivenUp(key) || (acceptsLoss && lost.has(key)));
   }
 
   /**
@@ -145,15 +146,15 @@ export class LostBlobs {
     );
   }
 
-  /** Returns the blobs without a replica, except those that were given up or collected. */
+  /** Returns the blobs without a replica, except those that were given up, or deleted by a clean-up. */
   private async lacking(keys: readonly Key[], signal: AbortSignal): Promise<LostBlob[]> {
-    const { view, clock, collected } = this.options;
+    const { view, clock, tombstones } = this.options;
     const pacer = new Pacer(clock, signal);
     const found: LostBlob[] = [];
     for (let at = 0; at < keys.length; at += BATCH_COUNT) {
       const wanted = keys.slice(at, at + BATCH_COUNT).filter((key) => !this.isGivenUp(key));
       const suspects = await findLacks(view(), wanted, signal);
-      for (const key of await collected.among([...suspects.keys()], signal)) suspects.delete(key);
+      for (const key of await tombstones.among([...suspects.keys()], signal)) suspects.delete(key);
       for (const [key, state] of await findLacks(view(), [...suspects.keys()], signal)) found.push({ key, state });
       await pacer.pause();
     }
@@ -161,7 +162,7 @@ export class LostBlobs {
   }
 
   private isGivenUp(key: Key): boolean {
-    return this.options.metastore.isDeleted(key) || this.options.records.isAccepted(key);
+    return excusesLoss(this.options.fates, key);
   }
 
   /** Returns whether this node now knows all acknowledged objects and deletions. */

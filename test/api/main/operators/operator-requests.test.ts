@@ -22,6 +22,7 @@ import { Backups } from "../../../../src/model/objects/gc/backups.ts";
 import { Orphans } from "../../../../src/model/objects/gc/orphans.ts";
 import { Objects } from "../../../../src/model/objects/objects.ts";
 import { type StartedNode, startNode } from "../../../../src/server/node/start-node.ts";
+import { NO_FATES } from "../../../support/fakes/unwired.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../../../support/fakes/stub.ts";
 import { viewOf } from "../../../support/fakes/views.ts";
@@ -188,6 +189,7 @@ describe("the source of the fast path", () => {
     const context = {
       access,
       get: { getCached: open, tryOpenSmall: open },
+      fates: NO_FATES,
       objects: { bans: { mayHave: () => isDeleted } },
       foreground: { begin: () => ended },
       metrics: { requests: { observe } },

@@ -15,6 +15,7 @@ import * as predicates from "../../../../src/model/metadata/store/format/predica
 import { NONCURRENT_TOTALS } from "../../../../src/model/metadata/store/format/schema.ts";
 import * as storedRow from "../../../../src/model/metadata/store/format/stored-row.ts";
 import * as order from "../../../../src/model/metadata/store/order.ts";
+import { addTombstone } from "../../../../src/model/metadata/store/tombstones.ts";
 import { amended } from "../../../../src/model/metadata/store/versions/amendments.ts";
 import { noneSpared } from "../../../support/fakes/unwired.ts";
 import { inOneLine, statementsIn } from "../../../support/metadata/sql-in-source.ts";
@@ -46,6 +47,7 @@ const JUSTIFIED: readonly { readonly why: string; readonly places: Record<string
       "application.ts firstProgress": 1,
       "application.ts listSeenRows": 1,
       "changes.ts shrink": 1,
+      "clean-up-marks.ts hasMarks": 1,
       "gc.ts endDeleteMarkers": 1,
       "horizons.ts bornMs": 1,
       "tombstones.ts hasTombstones": 1,
@@ -155,7 +157,8 @@ function runBackgroundWork(): void {
   table.beginRemoval(0, 99, nowMs);
   table.endRemoval(table.beginRemoval(nowMs, 99).map(({ id }) => id));
   table.purge(nowMs, table.versionVector(), 9);
-  table.addTombstones([keyOfBytes(Buffer.from("collected"))], { run: 1, memberCount: 1 });
+  table.enterRun({ id: 1, list: "", begunMs: 0, olderThanMs: 0, members: "", removals: "" }, "");
+  addTombstone(table, keyOfBytes(Buffer.from("collected")), { run: 1, memberCount: 1 });
   table.hasOldDeletions(nowMs);
   table.forgetOldDeletions(nowMs, 9);
 }

@@ -111,7 +111,7 @@ describe("on one node", () => {
   test("only operators report missing blobs, and each of several hundred is listed", async () => {
     const missing = Array.from({ length: 450 }, (_, i) => `sha1:${String(i).padStart(40, "0")}`);
     const body = JSON.stringify({ keys: [key, ...missing] });
-    const report = (headers = {}) => fetch(`${nodes.urls[0]}/blobs/missing/`, { method: "POST", headers, body });
+    const report = (headers = {}) => fetch(`${nodes.urls[0]}/backup/missing/`, { method: "POST", headers, body });
     expect((await report()).status).toBe(403);
     expect(await (await report(AS_OPERATOR)).json()).toEqual({ given_up: [], collected: [] });
     expect((await nodes.run("lost")).match(/sha1:\w+/g)).toEqual(missing);

@@ -1,8 +1,10 @@
 import { createHash } from "node:crypto";
+import { publicContent } from "../../../../src/api/main/blobs/public-content.ts";
 import { CaskError, hasCode } from "../../../../src/core/errors.ts";
 import type { Key } from "../../../../src/core/key.ts";
 import { BlobListing } from "../../../../src/dht/blobs/listing.ts";
 import { closeOpened } from "../../../../src/dht/replica/opened.ts";
+import { stub } from "../../fakes/stub.ts";
 import type { NodeRun } from "../node-run.ts";
 import type { Content } from "./ledger.ts";
 import type { Site } from "./site.ts";
@@ -11,12 +13,23 @@ const CONTENTS_COUNT = 40;
 const BATCH_COUNT = 8;
 const { signal } = new AbortController();
 
-/** A service that uploads the same contents again and again, and an operator who cleans them up. */
+/** Only the first two are uses. */
+export type Reading = "GET" | "HEAD" | "backup";
+
+/** The hashes that an export has named, and when it was made. */
+export interface List {
+  readonly id: string;
+  readonly named: ReadonlySet<Key>;
+  readonly madeMs: number;
+}
+
+/** A service that uploads and reads the same contents again and again, and an operator who cleans them up. */
 export class Clients {
   /** The first wrong answer. */
   problem: string | null = null;
   private readonly site: Site;
   private readonly contents: Content[];
+  private readonly lists: List[] = [];
 
   constructor(site: Site) {
     this.site = site;
@@ -45,58 +58,100 @@ export class Clients {
     ledger.endUpload(content, isAcknowledged);
   }
 
-  /** Downloads fill caches and cause read repair, and either could bring a collected blob back. */
-  async download(content = this.site.pick(this.contents), through?: NodeRun): Promise<"served" | "absent" | "unknown"> {
+  /** Reads fill caches and cause read repair, and either could bring a collected blob back. */
+  async read(
+    how: Reading,
+    content = this.site.pick(this.contents),
+    through?: NodeRun,
+  ): Promise<"served" | "absent" | "unknown"> {
+    const { ledger, cluster } = this.site;
     const { key } = content.blob;
-    const { state, acknowledgedMs } = content;
-    const result = await this.site.ask(async (any) => {
-      const { get } = (through ?? any).blobs;
-      closeOpened(get.getCached(key) ?? (await get.open(key)));
-    });
-    if (!(result instanceof CaskError)) return "served";
+    const { state, entitledByMs } = content;
+    const begunMs = cluster.time.nowMs;
+    const result = await this.site.ask(async ({ blobs, objects, parts }) => {
+      const context = { get: blobs.get, objects, blobReads: parts.cleanUp.blobReads };
+      const served = publicContent(stub(context), key, { isBackup: how === "backup" });
+      if (how === "HEAD") await served.size(signal);
+      else closeOpened(served.getCached?.() ?? (await served.open(signal)));
+    }, through);
+    if (how !== "backup") cluster.say(`${how} ${key.slice(5, 13)}: ${result?.code ?? "found"}`);
+    if (result === undefined) {
+      if (how !== "backup") ledger.noteUse(content, begunMs);
+      return "served";
+    }
     if (result.code !== "NOT_FOUND") return "unknown";
-    const wasProtected = state === "protected" && content.state === state && content.acknowledgedMs === acknowledgedMs;
+    const wasProtected = state === "protected" && content.state === state && content.entitledByMs === entitledByMs;
     if (wasProtected) this.problem ??= `a download of the protected blob ${key} got 404`;
     return "absent";
   }
 
-  /** Does what `cask gc` does. `beforeBatch` lets uploads and faults meet a batch. Returns whether it has finished. */
-  async cleanUp(olderThanMs: number, beforeBatch: (batch: readonly Content[]) => void): Promise<boolean> {
+  /** A right list names the first quarter of the contents, and a wrong one any. A stale one was given before. */
+  list(kind: "right" | "wrong" | "stale"): List {
+    const { site, lists } = this;
+    site.cluster.count(`${kind} list`);
+    if (kind === "stale" && lists.length > 0) return site.pick(lists.slice(-3));
+    const named = this.contents.filter((_content, i) => (kind === "wrong" ? site.chance(0.3) : i < CONTENTS_COUNT / 4));
+    const keys = named.map(({ blob }) => blob.key);
+    const id = createHash("sha1").update(keys.join()).digest("hex");
+    const list = { id, named: new Set(keys), madeMs: site.cluster.time.nowMs };
+    lists.push(list);
+    return list;
+  }
+
+  /** Does what `cask gc` does. `beforeBatch` lets uses and faults meet a batch. Returns whether it has finished. */
+  async cleanUp(list: List, olderThanMs: number, beforeBatch: (batch: readonly Content[]) => void): Promise<boolean> {
     const { site } = this;
     const { cluster, ledger } = site;
-    const cutoffMs = cluster.time.nowMs - olderThanMs;
-    const token = await site.ask((run) => run.parts.cleanUp.coordinator.begin(olderThanMs, signal));
+    const token = await site.ask((run) => run.parts.cleanUp.coordinator.begin({ olderThanMs, list: list.id }, signal));
     if (token instanceof CaskError) return this.refused("clean-up refused", token);
-    const page = await site.ask((run) => listingOf(run).page(undefined, CONTENTS_COUNT + 1, signal));
+    const run = {
+      token,
+      listAgeMs: Math.ceil(cluster.time.nowMs - list.madeMs),
+      markedByMs: list.madeMs - olderThanMs,
+    };
+    const page = await site.ask((node) => listingOf(node).page(undefined, CONTENTS_COUNT + 1, signal));
     if (page instanceof CaskError) return this.refused("clean-up stopped", page);
 
-    const unlisted = page.blobs.map(({ key }) => key).filter(() => site.chance(0.8));
-    for (let at = 0; at < unlisted.length; at += BATCH_COUNT) {
-      const keys = unlisted.slice(at, at + BATCH_COUNT);
-      beforeBatch(keys.map((key) => ledger.of(key)));
+    const unlisted = page.blobs.filter(({ key }) => !list.named.has(key)).map(({ key }) => ledger.of(key));
+    for (let at = 0; at <= unlisted.length; at += BATCH_COUNT) {
+      const batch = unlisted.slice(at, at + BATCH_COUNT);
+      beforeBatch(batch);
       await site.sleep(site.between(0, 30));
-      const failure = await this.deleteBatch(token, keys, cutoffMs);
+      const failure = await this.deleteBatch(run, batch);
       if (failure) return this.refused("clean-up stopped", failure);
-      await site.sleep(site.between(0, 3_000));
+      ledger.noteNamed(list.named);
+      await site.sleep(site.between(0, 1_000));
     }
     cluster.count("clean-up finished");
     return true;
   }
 
-  private async deleteBatch(token: string, keys: readonly Key[], cutoffMs: number): Promise<CaskError | null> {
+  private async deleteBatch(
+    { token, listAgeMs, markedByMs }: { token: string; listAgeMs: number; markedByMs: number },
+    batch: readonly Content[],
+  ): Promise<CaskError | null> {
     const { cluster, ledger } = this.site;
     const sentMs = cluster.time.nowMs;
-    for (const key of keys) ledger.beginDeletion(key, cutoffMs);
-    const result = await this.site.ask((run) =>
-      run.parts.cleanUp.coordinator.deleteBatch(token, keys, { isDryRun: false, signal }),
+    const untouchable = batch.filter(
+      (content) => !ledger.beginBatch(content, markedByMs) && content.state === "protected",
     );
+    const keys = batch.map(({ blob }) => blob.key);
+    const result = await this.site.ask((run) =>
+      run.parts.cleanUp.coordinator.deleteBatch(token, keys, { listAgeMs, isDryRun: false, signal }),
+    );
+    for (const content of batch) ledger.endBatch(content, result instanceof CaskError);
     if (result instanceof CaskError) return result;
-    cluster.say(`collected ${result.deleted.map((key) => key.slice(5, 13)).join(" ")}`);
-    for (const key of result.deleted) {
-      ledger.noteDeleted(key, sentMs);
-      cluster.count("blob collected");
+
+    const outcomes = [...result.deleted.map((key) => ({ key, reason: "deleted" })), ...result.kept];
+    cluster.say(`batch: ${outcomes.map(({ key, reason }) => `${key.slice(5, 13)} ${reason}`).join(", ")}`);
+    for (const { key, reason } of outcomes) {
+      cluster.count(reason === "deleted" ? "blob collected" : `blob kept as ${reason}`);
+      // A blob that is kept as used has lost the replicas that its use did not rely on.
+      if ((reason === "deleted" || reason === "used") && untouchable.includes(ledger.of(key))) {
+        this.problem ??= `a clean-up has deleted replicas of ${key} without two lists that entitle it`;
+      }
+      if (reason === "deleted") ledger.noteDeleted(ledger.of(key), sentMs);
     }
-    for (const { reason } of result.kept) cluster.count(`blob kept as ${reason}`);
     return null;
   }
 

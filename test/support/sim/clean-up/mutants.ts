@@ -1,71 +1,72 @@
 const FOLDER = "src/model/objects/standalone/clean-up";
+const MARKS = "src/model/metadata/store/clean-up-marks.ts";
 
 /** The ways in which a clean-up can delete a blob in use, or leave a collected one. */
 export const CLEAN_UP_MUTANTS = [
   {
     name: "clean-up-skips-a-node",
-    what: "a clean-up ignores the uploads of one node",
+    what: "a clean-up ignores the marks of one member",
     hunter: "clean-up",
     edits: [
       {
-        file: "src/dht/replica/local-peer.ts",
-        from: "this.uses = new RecentUses(options.clock, memorySizes().recentUsesBytes);",
-        to: `this.uses = new RecentUses(options.clock, memorySizes().recentUsesBytes);
-          if (options.uuid === "n1") this.uses.note = () => undefined;`,
+        file: `${FOLDER}/coordinator.ts`,
+        from: "const marks = findings.map(({ mark }) => mark);",
+        to: "const marks = findings.slice(1).map(({ mark }) => mark);",
+      },
+    ],
+  },
+  {
+    name: "clean-up-ignores-head",
+    what: "a HEAD leaves the mark",
+    hunter: "clean-up",
+    edits: [
+      {
+        file: "src/api/main/blobs/public-content.ts",
+        from: "async size(signal) {\n      await admit();",
+        to: "async size(signal) {\n      await objects.bans.assertAllowed(key);",
       },
     ],
   },
   {
     name: "clean-up-trusts-its-check",
-    what: "a node deletes a replica that was uploaded again after the check",
+    what: "a node deletes a replica that was used after its tombstone was written",
     hunter: "clean-up",
     edits: [
       {
         file: "src/dht/replica/local-peer.ts",
-        from: "if (this.uses.mayHaveSince(key, cutoffMs)) return false;",
+        from: "if (this.options.fates.tombstoneOf(key) === null) return false;",
         to: "",
       },
     ],
   },
   {
-    name: "clean-up-forgets-restarts",
-    what: "a node that has restarted takes its empty memory for proof that nothing was uploaded",
+    name: "download-spares-no-replica",
+    what: "a download removes only the mark of the node that answers it",
     hunter: "clean-up",
     edits: [
       {
-        file: `${FOLDER}/participant.ts`,
-        from: "if (gapEndMs <= cutoffMs) return undefined;",
-        to: "return undefined;",
-      },
-      {
-        file: "src/dht/replica/recent-uses.ts",
-        from: "if (timeMs < this.sinceMs) return true;",
-        to: "timeMs = Math.max(timeMs, this.sinceMs);",
+        file: `${FOLDER}/blob-reads.ts`,
+        from: "await Promise.any(live.map((node) => this.spareAt(node, key)));",
+        to: "",
       },
     ],
   },
   {
-    name: "old-disk-spreads-collected-blobs",
-    what: "repair copies the blobs of a disk that has missed a clean-up",
+    name: "marks-never-lapse",
+    what: "a list that names a blob leaves its mark",
     hunter: "clean-up",
-    edits: [{ file: `${FOLDER}/tombstones.ts`, from: "tombstone.run > runNumbers.atStart", to: "false" }],
+    edits: [{ file: MARKS, from: "last.list === run.list || renewedBy === last.id", to: "true" }],
   },
   {
-    name: "old-disk-deletes-last-replica",
-    what: "a disk that has missed a clean-up takes the absence of other replicas for proof that nobody needs its own",
-    test: "test/model/objects/standalone/collected-blobs.test.ts",
-    edits: [
-      {
-        file: `${FOLDER}/tombstones.ts`,
-        from: "const doubtfulCount = this.doubtfulCount(tombstone, answers);",
-        to: "const doubtfulCount = nodes.length - [...answers.values()].filter(lacks).length;",
-      },
-    ],
+    name: "stale-list-counts-as-new",
+    what: "a run ignores when its list was made",
+    hunter: "clean-up",
+    edits: [{ file: `${FOLDER}/coordinator.ts`, from: "run.begunMs - listAgeMs - ", to: "run.begunMs - " }],
   },
   {
-    name: "cache-keeps-collected-blobs",
-    what: "a download that overlaps a clean-up leaves the blob in the cache",
+    name: "cache-keeps-marked-blobs",
+    what: "a download leaves a marked or deleted blob in the cache",
     hunter: "clean-up",
-    edits: [{ file: "src/server/node/blobs.ts", from: "localPeer.knownTombstone(key) === null", to: "true" }],
+    edits: [{ file: "src/server/node/blobs.ts", from: "!mayBeEndangered(fates, key)", to: "true" }],
   },
 ] as const;

@@ -10,7 +10,12 @@ import { Site, Violation } from "./site.ts";
 /** What must happen in 100 seeds. */
 export const EVENTS = [
   "blob collected",
+  "blob kept as marked",
+  "blob kept as read",
   "blob kept as recent",
+  "blob kept as used",
+  "wrong list",
+  "stale list",
   "collected blob uploaded again",
   "clean-up finished",
   "clean-up refused",
@@ -27,17 +32,16 @@ export const EVENTS = [
 const ROUNDS_COUNT = 3;
 const STORM_MS = 90_000;
 
-/** A node that has just started counts a peer's absence from its own start, which may be this much earlier. */
-const START_MAX_MS = 1_000;
-
 /**
- * Clean-ups beside uploads of the same contents, with crashes, partitions and returning disks. The judge requires:
+ * Clean-ups with right, wrong and stale lists, beside uploads and downloads of the same contents, and with crashes,
+ * partitions and returning disks. A blob is *protected* unless two lists have lacked it, the second was made long enough
+ * after the first, and nobody has named or used it in between. The judge requires:
  *
- * - A protected blob has an intact replica at all times, and never gets 404.
+ * - A protected blob has an intact replica at all times, and never gets 404. No run even begins to delete it.
  * - As long as no disk is lost, an upload keeps a write quorum of replicas, although a clean-up meets it.
- * - Once the cluster has come to rest, no disk has a collected blob, and no node serves it. `returnDisk` has two
- *   exceptions.
- * - Without faults, a clean-up finishes, and deletes the blobs that are old enough.
+ * - Once the cluster has come to rest, no disk has a collected blob, and no node serves it.
+ * - But all nodes serve the collected blobs of a disk that an operator brings back.
+ * - Without faults, two runs finish, and delete the blobs that their lists lack.
  */
 export async function runCleanUp(seed: number): Promise<Outcome> {
   const run = new Run(seed);
@@ -90,19 +94,28 @@ class Run {
         await site.sleep(site.between(0, pauseMaxMs));
       }
     };
+    const use = (content?: Content) => {
+      const how = site.pick(["upload", "GET", "HEAD"] as const);
+      return how === "upload" ? clients.upload(content) : clients.read(how, content);
+    };
+    const cleanUp = () => {
+      const list = clients.list(site.pick(["right", "right", "wrong", "stale"] as const));
+      return clients.cleanUp(list, site.pick([0, 0, 2_000, 10_000]), meetBatch);
+    };
     const meetBatch = (batch: readonly Content[]) => {
       for (const content of batch.filter(() => site.chance(0.3))) {
-        void site.sleep(site.between(0, 80)).then(() => clients.upload(content));
+        void site.sleep(site.between(0, 150)).then(() => use(content));
       }
-      for (const content of batch) void site.sleep(site.between(0, 80)).then(() => clients.download(content));
+      for (const content of batch) void site.sleep(site.between(0, 150)).then(() => clients.read("backup", content));
       if (site.chance(0.15)) void site.sleep(site.between(0, 80)).then(() => this.fault());
     };
     if (site.chance(0.5)) Object.assign(cluster.network.faults, { loss: 0.003, duplication: 0.02, slowMs: 300 });
     await this.during(
       Promise.all([
         repeat(3_000, () => clients.upload()),
-        repeat(1_000, () => clients.download()),
-        repeat(10_000, () => clients.cleanUp(site.pick([0, 2_000, 10_000, 30_000]), meetBatch)),
+        repeat(2_000, use),
+        repeat(1_000, () => clients.read("backup")),
+        repeat(8_000, cleanUp),
         repeat(50_000, () => site.chance(0.6) && (site.chance(0.2) ? this.crashAll() : this.fault())),
       ]),
     );
@@ -132,6 +145,10 @@ class Run {
         cluster.network.block(other.url, host.url);
       }
       void site.sleep(lastsMs).then(() => cluster.network.healLinks());
+      // Only this node learns of these uses.
+      for (const content of site.ledger.contents.values()) {
+        if (host.run?.ready && site.chance(0.3)) void this.clients.read("HEAD", content, host.run);
+      }
     }
     return lastsMs;
   }
@@ -140,9 +157,11 @@ class Run {
     const { site, clients } = this;
     await this.during(clients.uploadAll());
     await site.comeToRest();
-    await this.during(site.sleep(60_000));
-    if (!(await this.during(clients.cleanUp(10_000, () => undefined)))) {
-      throw new Violation("a clean-up does not finish without faults");
+    for (let run = 0; run < 2; run++) {
+      await this.during(site.sleep(30_000));
+      if (!(await this.during(clients.cleanUp(clients.list("right"), 10_000, () => undefined)))) {
+        throw new Violation("a clean-up does not finish without faults");
+      }
     }
     const collectedCount = site.ledger.inState("collected").length;
     if (collectedCount < site.ledger.contents.size / 2) {
@@ -195,27 +214,21 @@ class Run {
     const { site, clients } = this;
     await site.comeToRest();
     const host = bringBack();
-    const requests = site.ledger.inState("collected").map(async (content) => {
+    const collected = site.ledger.inState("collected");
+    const returned = collected.filter(({ blob }) => isGood(host.disk, blob));
+    for (const content of returned) content.state = "open";
+    const requests = collected.map(async (content) => {
       await site.sleep(site.between(0, 8_000));
-      await (site.chance(0.3) ? clients.upload(content) : clients.download(content));
+      if (site.chance(0.5)) await (site.chance(0.5) ? clients.upload(content) : clients.read("GET", content));
     });
     if (site.chance(0.4)) {
       await this.during(site.sleep(site.between(500, 6_000)));
       site.cluster.count("fault during a return");
-      const faulty = site.chance(0.6) ? host : site.pick(site.members);
-      const runBefore = host.run;
-      const lastsMs = this.fault(faulty);
-      // After a second start, the node can't tell its old replicas from uploads, and must keep them.
-      const hasRestarted = host.run !== runBefore;
-      // Nor can it if repair stops waiting for a peer, which may have held a new upload.
-      const outlastsGrace = lastsMs + START_MAX_MS > site.cluster.settings.repairGraceMs;
-      if (hasRestarted || outlastsGrace) this.excuseReplicasOn(host.disk);
+      this.fault(site.chance(0.6) ? host : site.pick(site.members));
     }
     await this.during(Promise.all(requests));
-  }
-
-  private excuseReplicasOn(disk: SimDisk): void {
-    for (const content of this.site.ledger.inState("collected")) if (isGood(disk, content.blob)) content.state = "open";
+    await site.comeToRest();
+    for (const content of returned) content.state = "protected";
   }
 
   private async judgeAtRest(): Promise<void> {
@@ -229,7 +242,7 @@ class Run {
     const downloads = site.cluster.running().flatMap((run) =>
       [...site.ledger.contents.values()].map(async (content) => {
         const expected = { protected: "served", collected: "absent", open: undefined }[content.state];
-        const answer = await clients.download(content, run);
+        const answer = await clients.read("backup", content, run);
         if (!expected || answer === expected) return;
         clients.problem ??= `the ${content.state} blob ${content.blob.key} is ${answer} at ${run.uuid}`;
       }),
@@ -255,8 +268,8 @@ class Run {
 
   private requireReplicas(): void {
     const { cluster, ledger, members } = this.site;
-    for (const { blob, acknowledgedMs } of ledger.inState("protected")) {
-      const neededCount = acknowledgedMs > this.disksKeptSinceMs ? cluster.settings.writeQuorum : 1;
+    for (const { blob, acknowledgedMs, hasQuorum } of ledger.inState("protected")) {
+      const neededCount = hasQuorum && acknowledgedMs > this.disksKeptSinceMs ? cluster.settings.writeQuorum : 1;
       const count = members.filter(({ disk }) => isGood(disk, blob)).length;
       if (count < neededCount) throw new Violation(`the protected blob ${blob.key} has ${count} replicas`);
     }

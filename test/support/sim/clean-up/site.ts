@@ -56,12 +56,12 @@ export class Site {
     return new Promise((resolve) => time.at(time.nowMs + ms, resolve));
   }
 
-  /** Sends a request to any running node. Resolves with the error if it fails, or if the node ends meanwhile. */
-  async ask<T>(request: (run: NodeRun) => Promise<T>): Promise<T | CaskError> {
+  /** Sends a request to any running node, or to this one. Resolves with the error if it fails, or if the node ends meanwhile. */
+  async ask<T>(request: (run: NodeRun) => Promise<T>, through?: NodeRun): Promise<T | CaskError> {
     const running = this.cluster.running().filter(({ clock }) => !clock.isFrozen);
     const noResponse = new CaskError("PEER_FAILED", "no response");
     if (running.length === 0) return noResponse;
-    const run = this.pick(running);
+    const run = through ?? this.pick(running);
     try {
       const result = await Promise.race([request(run), run.ended.then(() => noResponse)]);
       return run.isAlive() ? result : noResponse;

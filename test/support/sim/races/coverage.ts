@@ -20,7 +20,7 @@ export const WITHOUT_CASE: Readonly<Record<string, readonly string[]>> = {
     "PUT /file/<key>/",
     "DELETE /file/<key>/",
     "POST /upload/",
-    "POST /blobs/missing/",
+    "POST /backup/missing/",
     "PUT /backup/<key>/",
   ],
   "The campaign clean-up judges it beside uploads.": ["POST /blobs/clean-up/", "POST /blobs/clean-up/delete/"],

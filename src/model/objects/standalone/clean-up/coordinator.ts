@@ -1,57 +1,88 @@
 /**
- * A clean-up deletes standalone blobs while clients upload the same contents, and no upload writes metadata. It must
- * never delete a blob that was uploaded since its *cutoff*. Each node notes in memory which replicas it has used
- * (`dht/replica/recent-uses.ts`), and the protocol has three steps, each of which needs an answer from every member:
+ * A clean-up deletes the standalone blobs that a list lacks, while clients use the same contents. Lists are often
+ * wrong, so one list only *marks* a blob, on every member. A later list deletes it if all of this holds:
  *
- * 1. `begin`: each node turns the age limit into a cutoff on its own monotonic clock, so clock skew does not matter. It
- *    refuses if it has started since then, or if a member was removed, because those uses are unknown.
- * 2. `check`: each node says which blobs of a batch it has used since its cutoff. They stay on all nodes. That covers
- *    every upload up to this step, because its node and all its holders have noted it, and none has restarted.
- * 3. `delete`: each node deletes its replicas of the others. It checks its uses again, under the lock that a commit of
- *    the same blob takes. So an upload after the second step keeps every replica that it has counted toward its quorum,
- *    and repair makes the rest. If one of them is trimmed meanwhile, the nodes that vouch for it have used theirs.
+ * - It lacks the blob too, and so did every list in between (`metadata/store/clean-up-marks.ts`).
+ * - It was made at least the run's age limit after the mark, by the cluster's clock.
+ * - Every member still has its mark. A use removes it, and a new member or a new disk has none.
  *
- * No node refuses an upload, and nothing is left to do after a crash: a batch that was only partly deleted is not
- * reported as deleted, and the next clean-up finds what remains of it. `tombstones.ts` uses the tombstones of the
- * third step.
+ * Each batch takes three steps, and each step needs an answer from every member:
+ *
+ * 1. `check`: each node reports its marks, and reads its replicas to make sure that they belong to no object. A dry run
+ *    ends here.
+ * 2. `mark`: each node renews its marks. If any node lacked one, it counts from now on all of them.
+ * 3. `delete`: each node turns the marks that are old enough into tombstones. Then it deletes each replica whose
+ *    tombstone is still there, under the lock that a commit of the same blob takes.
+ *
+ * A use before the first step saves all replicas. A later one saves those that it relies on, and repair makes the rest:
+ * a node removes its mark and its tombstone, under that lock, before it reports a replica as stored, vouches for it, or
+ * lets a client download it (`blob-reads.ts`).
+ *
+ * No node refuses an upload, and nothing is left to do after a crash. A blob that was only partly deleted is not
+ * reported as deleted. Repair completes it, and the next run marks it again.
  */
 
 import * as v from "valibot";
-import { CaskError, messageOf, PeerRefusal } from "../../../../core/errors.ts";
-import { formatDuration } from "../../../../core/format.ts";
+import { CaskError, messageOf } from "../../../../core/errors.ts";
+import { formatBytes, formatCount } from "../../../../core/format.ts";
 import type { Key } from "../../../../core/key.ts";
 import type { ViewNode } from "../../../../dht/cluster/cluster-view.ts";
 import {
   type CleanUpAnswer,
   type CleanUpRequest,
-  MOMENT,
-  RUN_NUMBER,
-  type Verdict,
+  type CleanUpRun,
+  type Finding,
+  RUN,
 } from "../../../../dht/peer/clean-up-protocol.ts";
+import { DIFFERENCE_MAX_MS } from "../../../metadata/store/cluster-clock.ts";
 import type { Uses } from "../../services.ts";
-import type { Participant } from "./participant.ts";
-import type { RunNumbers } from "./run-numbers.ts";
+import { askMember, type Participant } from "./participant.ts";
 
-/** The client keeps this between its requests, so that any node can take each of them. */
-const RUN = v.object({ number: RUN_NUMBER, members: v.string(), cutoffs: v.record(v.string(), MOMENT) });
 const ENCODED_RUN = v.pipe(v.string(), v.parseJson(), RUN);
-type Run = v.InferOutput<typeof RUN>;
+const ID_BYTES = 6;
+const HASHES_PER_LOG_LINE = 50;
 
-/** Why a blob stays, from the most to the least important reason. */
-const REASONS = ["object", "recent", "unreadable"] as const;
+/**
+ * Why a blob stays. `marked`: this run has marked it. `read`: the same, after a download had removed its former mark.
+ * `recent`: its mark is too recent for this list. `used`: it came into use while it was being deleted.
+ */
+type Reason = "marked" | "read" | "recent" | "used" | "object" | "unreadable";
+
+export interface KeptBlob {
+  readonly key: Key;
+  readonly reason: Reason;
+  /** For a blob with a mark: a list that is made after this time can delete it. */
+  readonly due?: string;
+}
 
 export interface BatchResult {
   /** In a dry run, those that would be deleted. */
   readonly deleted: Key[];
-  readonly kept: { readonly key: Key; readonly reason: (typeof REASONS)[number] }[];
+  readonly kept: KeptBlob[];
 }
 
-export interface CoordinatorOptions extends Uses<"view" | "clock" | "log"> {
+export interface BatchOptions {
+  /** How long before the beginning of the run its list was made. */
+  readonly listAgeMs: number;
+  readonly isDryRun: boolean;
+  readonly signal: AbortSignal;
+}
+
+/** What all members together know about a blob. */
+interface Checked {
+  readonly key: Key;
+  readonly replica: Finding["replica"];
+  readonly sizeBytes: number;
+  /** Since when all members have had their marks, or null if one has none. */
+  readonly markedMs: number | null;
+  readonly wasRead: boolean;
+}
+
+export interface CoordinatorOptions extends Uses<"metastore" | "view" | "random" | "log"> {
   readonly participant: Pick<Participant, "answer">;
-  readonly runNumbers: Pick<RunNumbers, "next">;
 }
 
-/** Coordinates clean-ups. It rejects with DONT_KNOW, and says when to try again, unless every member takes part. */
+/** Coordinates clean-ups. It rejects with DONT_KNOW unless every member takes part. */
 export class CleanUpCoordinator {
   private readonly options: CoordinatorOptions;
 
@@ -59,113 +90,144 @@ export class CleanUpCoordinator {
     this.options = options;
   }
 
-  /** Returns a token for `deleteBatch`. */
-  async begin(olderThanMs: number, signal: AbortSignal): Promise<string> {
-    const { view, clock, runNumbers } = this.options;
-    const { nodes, membersDigest: members } = view();
-    const askedMs = clock.nowMs();
-    const answers = await this.askAll(nodes, () => ({ step: "begin", olderThanMs, members }), signal);
-    // A node has read its clock at some time during the request, so its cutoff may be late by that much.
-    const delayMs = clock.nowMs() - askedMs;
-    const cutoffs: Run["cutoffs"] = {};
-    for (const [node, { cutoff }] of answers) {
-      if (!cutoff) throw unexpectedAnswer(node);
-      cutoffs[node.uuid] = { ...cutoff, timeMs: cutoff.timeMs - delayMs };
-    }
-    const run: Run = { number: await runNumbers.next(), members, cutoffs };
+  /** Returns a token for `deleteBatch`, and changes nothing. Without `list`, the list differs from all others. */
+  async begin(
+    { olderThanMs, limit, list }: Pick<CleanUpRun, "olderThanMs" | "limit"> & { readonly list?: string | undefined },
+    signal: AbortSignal,
+  ): Promise<string> {
+    const { view, metastore, random } = this.options;
+    const id = Number.parseInt(random.hex(ID_BYTES), 16);
+    const undated = { id, list: list ?? `run ${id}`, begunMs: 0, olderThanMs, limit, members: view().membersDigest };
+    await this.askAll({ step: "check", run: undated, keys: [] }, signal);
+    const run: CleanUpRun = { ...undated, begunMs: metastore.clock.exactMs() };
     return Buffer.from(JSON.stringify(run)).toString("base64url");
   }
 
-  /** Deletes those of the blobs that nobody has used since the cutoff. It may be repeated. */
-  async deleteBatch(
-    token: string,
-    keys: readonly Key[],
-    { isDryRun, signal }: { readonly isDryRun: boolean; readonly signal: AbortSignal },
-  ): Promise<BatchResult> {
+  /** Marks or deletes blobs that the list lacks. It may be repeated, also after nodes have restarted. */
+  async deleteBatch(token: string, keys: readonly Key[], options: BatchOptions): Promise<BatchResult> {
+    const { listAgeMs, isDryRun, signal } = options;
     const run = parseRun(token);
-    const checked = await this.askVerdicts("check", run, keys, signal);
-    const isUnused = (key: Key) => reasonToKeep(checked.get(key)) === undefined && checked.get(key)?.has("unused");
-    const unused = isDryRun ? [] : [...checked.keys()].filter(isUnused);
-    const afterwards = unused.length > 0 ? await this.askVerdicts("delete", run, unused, signal) : undefined;
+    const markedByMs = run.begunMs - listAgeMs - run.olderThanMs;
+    const checked = await this.check(run, [...new Set(keys)], signal);
+    if (!isDryRun) await this.mark(run, checked, signal);
 
+    const nowMs = this.options.metastore.clock.exactMs();
     const result: BatchResult = { deleted: [], kept: [] };
-    for (const [key, verdicts] of checked) {
-      const reason = reasonToKeep(afterwards?.get(key) ?? verdicts);
-      if (reason) result.kept.push({ key, reason });
-      else result.deleted.push(key);
+    const due: Key[] = [];
+    for (const { key, replica, markedMs, wasRead } of checked) {
+      if (replica === "absent") result.deleted.push(key);
+      else if (replica !== "standalone") result.kept.push({ key, reason: replica });
+      else if (markedMs !== null && markedMs <= markedByMs) due.push(key);
+      else {
+        const reasonOfNewMark = wasRead ? "read" : "marked";
+        const dueAt = new Date((markedMs ?? nowMs) + run.olderThanMs);
+        result.kept.push({ key, reason: markedMs === null ? reasonOfNewMark : "recent", due: dueAt.toISOString() });
+      }
+    }
+
+    const gone = new Set(isDryRun ? due : await this.delete(run, due, markedByMs, signal));
+    for (const key of due) {
+      if (gone.has(key)) result.deleted.push(key);
+      else result.kept.push({ key, reason: "used" });
     }
     return result;
   }
 
-  private async askVerdicts(step: "check" | "delete", run: Run, keys: readonly Key[], signal: AbortSignal) {
-    const { nodes, membersDigest } = this.options.view();
-    const requestFor = ({ uuid }: ViewNode): CleanUpRequest => {
-      const cutoff = run.cutoffs[uuid];
-      if (cutoff && membersDigest === run.members) {
-        return { step, run: run.number, cutoff, members: run.members, keys: [...keys] };
-      }
-      throw new CaskError("DONT_KNOW", "the members have changed during the clean-up. Begin it again");
-    };
-    const byKey = new Map(keys.map((key) => [key, new Set<Verdict>()]));
-    for (const [node, { verdicts }] of await this.askAll(nodes, requestFor, signal)) {
-      if (verdicts?.length !== keys.length) throw unexpectedAnswer(node);
-      for (const [at, verdict] of verdicts.entries()) byKey.get(keys[at] as Key)?.add(verdict);
+  private async check(run: CleanUpRun, keys: Key[], signal: AbortSignal): Promise<Checked[]> {
+    const answers = await this.askAll({ step: "check", run, keys }, signal);
+    const ofMembers = [...answers].map(([node, { findings }]) => {
+      if (findings?.length !== keys.length) throw unexpectedAnswer(node);
+      return findings;
+    });
+    const nowMs = this.options.metastore.clock.exactMs();
+    return keys.map((key, at) => {
+      const findings = ofMembers.map((each) => each[at] as Finding);
+      return combine(key, findings, nowMs);
+    });
+  }
+
+  /** It also runs for an empty batch, because a list that names all blobs must make their marks lapse. */
+  private async mark(run: CleanUpRun, checked: readonly Checked[], signal: AbortSignal): Promise<void> {
+    const blobs = checked
+      .filter(({ replica }) => replica === "standalone" || replica === "unreadable")
+      .map(({ key, sizeBytes, markedMs }) => ({ key, sizeBytes, isNew: markedMs === null }));
+    for (const [node, { isOverLimit }] of await this.askAll({ step: "mark", run, blobs }, signal)) {
+      if (isOverLimit === undefined) throw unexpectedAnswer(node);
+      if (isOverLimit) throw overLimit(run);
     }
-    return byKey;
+  }
+
+  /** Returns the blobs of which no member has a replica any more. */
+  private async delete(run: CleanUpRun, keys: Key[], markedByMs: number, signal: AbortSignal): Promise<Key[]> {
+    if (keys.length === 0) return [];
+    // Before the step, because the hashes are needed to undo it even if it breaks off.
+    for (let at = 0; at < keys.length; at += HASHES_PER_LOG_LINE) {
+      const some = keys.slice(at, at + HASHES_PER_LOG_LINE);
+      this.options.log.info({ keys: some }, `a clean-up is deleting ${formatCount(some.length, "blob")}`);
+    }
+    const answers = await this.askAll({ step: "delete", run, keys, markedByMs }, signal);
+    const goneOfMembers = [...answers.values()].map(({ gone }) => new Set(gone));
+    return keys.filter((key) => goneOfMembers.every((gone) => gone.has(key)));
   }
 
   /** Asks nobody if a member is known to be down. */
-  private async askAll(
-    nodes: readonly ViewNode[],
-    requestFor: (node: ViewNode) => CleanUpRequest,
-    signal: AbortSignal,
-  ): Promise<Map<ViewNode, CleanUpAnswer>> {
-    const requests = new Map(nodes.map((node) => [node, requestFor(node)]));
+  private async askAll(request: Extract<CleanUpRequest, { run: CleanUpRun }>, signal: AbortSignal) {
+    const { nodes, membersDigest } = this.options.view();
+    if (membersDigest !== request.run.members) {
+      throw new CaskError("DONT_KNOW", "the members have changed during the clean-up. Begin it again");
+    }
     const down = nodes.find(({ live }) => !live);
-    if (down) throw refused(down, { reason: 'is down. Start it, or "cask remove" it, and try again' });
+    if (down) throw refused(down, 'is down. Start it, or "cask remove" it, and try again');
 
-    const asks = [...requests].map(async ([node, request]) => [node, await this.ask(node, request, signal)] as const);
+    const asks = nodes.map(async (node) => [node, await this.ask(node, request, signal)] as const);
     const answers = new Map(await Promise.all(asks));
     signal.throwIfAborted();
-    const refusals = [...answers].flatMap(([node, { refusal }]) => (refusal ? { node, refusal } : []));
-    const waitMsOf = ({ refusal }: (typeof refusals)[number]) => refusal.waitMs ?? Number.MAX_SAFE_INTEGER;
-    const [longest] = refusals.sort((a, b) => waitMsOf(b) - waitMsOf(a));
-    if (longest) throw refused(longest.node, longest.refusal);
+    for (const [node, { refusal }] of answers) if (refusal !== undefined) throw refused(node, refusal);
     return answers;
   }
 
-  private async ask({ uuid, peer }: ViewNode, request: CleanUpRequest, signal: AbortSignal): Promise<CleanUpAnswer> {
-    const { view, participant } = this.options;
+  private async ask(node: ViewNode, request: CleanUpRequest, signal: AbortSignal): Promise<CleanUpAnswer> {
     try {
-      if (uuid === view().self) return await participant.answer(request, signal);
-      return (await peer.cleanUp?.(request, signal)) ?? TOO_OLD;
+      const answer = await askMember(this.options, node, request, signal);
+      return answer ?? { refusal: "can't mark blobs. Upgrade it, and try again" };
     } catch (error) {
-      if (error instanceof PeerRefusal && UNKNOWN_ROUTE_CODES.includes(error.peerCode)) return TOO_OLD;
-      return { refusal: { reason: `has failed: ${messageOf(error)}. Check "cask status", and try again` } };
+      return { refusal: `has failed: ${messageOf(error)}. Check "cask status", and try again` };
     }
   }
 }
 
-/** How a node of 0.10 answers a route that it lacks, without and with access keys. */
-const UNKNOWN_ROUTE_CODES = ["NO_ROUTE", "UNAUTHORIZED"];
+function combine(key: Key, findings: readonly Finding[], nowMs: number): Checked {
+  const kinds = new Set(findings.map(({ replica }) => replica));
+  const marks = findings.map(({ mark }) => mark);
+  const latestMs = marks.every((mark) => typeof mark === "number") ? Math.max(...marks) : null;
+  // A mark from a time when the clocks were ahead would keep its blob until they have caught up.
+  const isFromFuture = latestMs !== null && latestMs > nowMs + DIFFERENCE_MAX_MS;
+  return {
+    key,
+    replica: (["object", "unreadable", "standalone"] as const).find((kind) => kinds.has(kind)) ?? "absent",
+    sizeBytes: Math.max(...findings.map(({ sizeBytes }) => sizeBytes)),
+    markedMs: isFromFuture ? null : latestMs,
+    wasRead: marks.includes("read"),
+  };
+}
 
-const TOO_OLD: CleanUpAnswer = { refusal: { reason: "keeps no record of its uploads. Upgrade it, and try again" } };
-
-function parseRun(token: string): Run {
+function parseRun(token: string): CleanUpRun {
   const parsed = v.safeParse(ENCODED_RUN, Buffer.from(token, "base64url").toString());
   if (parsed.success) return parsed.output;
   throw new CaskError("BAD_REQUEST", "run: expected the value with which the clean-up began");
 }
 
-function reasonToKeep(verdicts: ReadonlySet<Verdict> | undefined) {
-  return REASONS.find((reason) => verdicts?.has(reason));
+function overLimit({ limit }: CleanUpRun): CaskError {
+  const allowed = limit ? `${formatCount(limit.count, "blob")} or ${formatBytes(limit.bytes)}` : "it may";
+  return new CaskError(
+    "BAD_REQUEST",
+    `the clean-up has stopped and has withdrawn all marks, because its list lacks more than ${allowed}. ` +
+      "Check the query that makes the list. If it is right, allow a larger share with up_to (upTo in the library)",
+  );
 }
 
-function refused({ baseUrl }: ViewNode, { reason, waitMs }: NonNullable<CleanUpAnswer["refusal"]>): CaskError {
-  const problem = `a clean-up needs all nodes, but ${baseUrl} ${reason}`;
-  if (waitMs === undefined) return new CaskError("DONT_KNOW", problem);
-  const unitMs = waitMs > 120_000 ? 60_000 : 1_000;
-  return new CaskError("DONT_KNOW", `${problem}. Try again in ${formatDuration(Math.ceil(waitMs / unitMs) * unitMs)}`);
+function refused({ baseUrl }: ViewNode, reason: string): CaskError {
+  return new CaskError("DONT_KNOW", `a clean-up needs all nodes, but ${baseUrl} ${reason}`);
 }
 
 function unexpectedAnswer({ baseUrl }: ViewNode): CaskError {

@@ -1,18 +1,17 @@
 import { forEachOf } from "../../../../core/async/concurrently.ts";
 import { Semaphore } from "../../../../core/async/semaphore.ts";
-import { formatSeconds } from "../../../../core/format.ts";
+import { PeerRefusal } from "../../../../core/errors.ts";
 import type { Key } from "../../../../core/key.ts";
-import type { CleanUpAnswer, CleanUpRequest, Verdict } from "../../../../dht/peer/clean-up-protocol.ts";
-import type { Tombstone } from "../../../../dht/peer/peer.ts";
+import type { ViewNode } from "../../../../dht/cluster/cluster-view.ts";
+import type { CleanUpAnswer, CleanUpRequest, Finding, UnlistedBlob } from "../../../../dht/peer/clean-up-protocol.ts";
+import type { BlobFates } from "../../../../dht/replica/blob-fates.ts";
 import { describeVerified } from "../../../../dht/replica/describe.ts";
 import type { LocalPeer } from "../../../../dht/replica/local-peer.ts";
 import type { Backend } from "../../../../dht/storage/backend.ts";
 import type { BlobCache } from "../../../../dht/storage/blob-cache.ts";
 import type { Inventory } from "../../../../dht/storage/inventory.ts";
+import type { LocalRun } from "../../../metadata/store/clean-up-marks.ts";
 import type { Uses } from "../../services.ts";
-import type { RunNumbers } from "./run-numbers.ts";
-
-const ID_BYTES = 8;
 
 /** Each read holds a small blob, or a block of a large one. */
 const READS_CONCURRENCY = 8;
@@ -22,121 +21,122 @@ const DELETIONS_CONCURRENCY = 64;
 
 const WAITING_BATCHES_MAX_COUNT = 8;
 
-type Request<Step> = Extract<CleanUpRequest, { readonly step: Step }>;
-type Batch = Request<"check" | "delete">;
+/** How earlier releases answer these steps: 0.11 has others, and 0.10 lacks the route, without or with access keys. */
+const UNKNOWN_STEP_CODES = ["BAD_REQUEST", "NO_ROUTE", "UNAUTHORIZED"];
 
-export interface ParticipantOptions extends Uses<"metastore" | "view" | "clock" | "random" | "log"> {
+export interface ParticipantOptions extends Uses<"metastore" | "view" | "log"> {
   readonly localPeer: LocalPeer;
+  readonly fates: Pick<BlobFates, "tombstoneOf">;
   readonly inventory: Pick<Inventory, "mayBeHere">;
   readonly backend: Pick<Backend, "quarantinedKeys" | "deleteQuarantined">;
   readonly cache: Pick<BlobCache, "delete">;
-  readonly runNumbers: RunNumbers;
-  /** When this process last saw a member removed, on the monotonic clock. */
-  readonly lastRemovalMs: () => number;
+  /** See `LocalRun.removals`. */
+  readonly removals: () => string;
 }
 
 /** One node's part in a clean-up. It asks no other node. `coordinator.ts` has the protocol and its argument. */
 export class Participant {
   private readonly options: ParticipantOptions;
   private readonly batches = new Semaphore("clean-up", 1, WAITING_BATCHES_MAX_COUNT);
-  private processId: string | undefined;
 
   constructor(options: ParticipantOptions) {
     this.options = options;
   }
 
   async answer(request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer> {
-    if (request.step === "begin") return this.begin(request);
+    const { localPeer, view, removals } = this.options;
+    // A client waits for this step, so it does not queue behind batches.
+    if (request.step === "spare") return { isSpared: await localPeer.spare(request.key, "read") };
     return this.batches.run(async () => {
-      const refusal = this.refusalOfBatch(request);
-      if (refusal) return { refusal };
-      if (request.step === "check") return { verdicts: await this.check(request, signal) };
-      const tombstone = { run: request.run, memberCount: this.options.view().nodes.length };
-      const gone = await this.deleteUnused(request.keys, tombstone, request.cutoff.timeMs);
-      return { verdicts: request.keys.map((key) => (gone.has(key) ? "absent" : "recent")) };
+      if (!view().joined || view().membersDigest !== request.run.members) {
+        return { refusal: "knows other members. Try again when they agree" };
+      }
+      const run = { ...request.run, removals: removals() };
+      if (request.step === "check") return { findings: await this.check(run, request.keys, signal) };
+      if (request.step === "mark") return { isOverLimit: !(await this.mark(run, request.blobs)) };
+      return { gone: await this.delete(run, request.keys, request.markedByMs) };
     }, signal);
   }
 
-  private begin({ olderThanMs, members }: Request<"begin">): CleanUpAnswer {
-    const { clock, random } = this.options;
-    const timeMs = clock.nowMs() - olderThanMs;
-    const refusal = this.refusalOf(timeMs, members);
-    if (refusal) return { refusal };
-    this.processId ??= random.hex(ID_BYTES);
-    return { cutoff: { process: this.processId, timeMs } };
-  }
-
-  private refusalOfBatch({ cutoff, members, run }: Batch): CleanUpAnswer["refusal"] {
-    if (cutoff.process !== this.processId) return { reason: "has restarted during the clean-up. Begin it again" };
-    const refusal = this.refusalOf(cutoff.timeMs, members);
-    if (refusal) return { reason: "has seen the members change during the clean-up. Begin it again" };
-    const knownRun = this.options.runNumbers.known() ?? 0;
-    return knownRun < run ? { reason: "is behind with its metadata. Try again after `cask wait`" } : undefined;
-  }
-
-  /** The uses that a process has noted are lost with it, and a member that was removed can't be asked for its own. */
-  private refusalOf(cutoffMs: number, members: string): CleanUpAnswer["refusal"] {
-    const { localPeer, lastRemovalMs, view, clock } = this.options;
-    if (!view().joined || view().membersDigest !== members)
-      return { reason: "knows other members. Try again when they agree" };
-    const startMs = localPeer.uses.sinceMs;
-    const gapEndMs = Math.max(startMs, lastRemovalMs());
-    if (gapEndMs <= cutoffMs) return undefined;
-    const event = gapEndMs === startMs ? "was started" : "saw a member removed";
-    const age = formatSeconds((clock.nowMs() - gapEndMs) / 1_000);
-    return { reason: `${event} ${age} ago, and doesn't know the uploads before that`, waitMs: gapEndMs - cutoffMs };
-  }
-
-  private async check({ keys, cutoff }: Batch, signal = new AbortController().signal): Promise<Verdict[]> {
-    const { localPeer, inventory, log } = this.options;
-    const verdicts = new Array<Verdict>(keys.length);
+  private async check(run: LocalRun, keys: readonly Key[], signal = new AbortController().signal): Promise<Finding[]> {
+    const { metastore, localPeer } = this.options;
+    // An upload that is still being replicated may have stored its first replicas before they were marked.
+    const marks = metastore.table
+      .marksOf(run, keys)
+      .map((mark, at) => (localPeer.inTransit.has(keys[at] as Key) ? null : mark));
+    const findings = new Array<Finding>(keys.length);
     await forEachOf([...keys.entries()], READS_CONCURRENCY, async ([at, key]) => {
       signal.throwIfAborted();
-      // An upload that is still being replicated notes its use only when it is acknowledged.
-      if (localPeer.inTransit.has(key) || localPeer.uses.mayHaveSince(key, cutoff.timeMs)) verdicts[at] = "recent";
-      else if (!inventory.mayBeHere(key)) verdicts[at] = "absent";
-      else {
-        verdicts[at] = await this.readVerdict(key, signal).catch((error: unknown) => {
-          log.debug({ key, err: error }, "a clean-up keeps a blob whose replica it can't read");
-          return "unreadable";
-        });
-      }
+      findings[at] = { ...(await this.readReplica(key, signal)), mark: marks[at] ?? null };
     });
-    return verdicts;
+    return findings;
   }
 
-  private async readVerdict(key: Key, signal: AbortSignal): Promise<Verdict> {
-    const description = await describeVerified(this.options.localPeer, key, signal);
-    if (!description) return "absent";
-    return description.isObjectData ? "object" : "unused";
+  private async readReplica(key: Key, signal: AbortSignal): Promise<Omit<Finding, "mark">> {
+    const { localPeer, inventory, log } = this.options;
+    try {
+      // Only a node that may have a replica asks its storage, which takes a request on S3.
+      const description = inventory.mayBeHere(key) ? await describeVerified(localPeer, key, signal) : null;
+      if (!description) return { replica: "absent", sizeBytes: 0 };
+      return { replica: description.isObjectData ? "object" : "standalone", sizeBytes: description.sizeBytes };
+    } catch (error) {
+      log.debug({ key, err: error }, "a clean-up keeps a blob whose replica it can't read");
+      return { replica: "unreadable", sizeBytes: 0 };
+    }
+  }
+
+  /** Returns false if the list lacks more than the run allows. */
+  private async mark(run: LocalRun, blobs: readonly UnlistedBlob[]): Promise<boolean> {
+    const { metastore, cache } = this.options;
+    metastore.clock.assertExact();
+    let after: string | null = "";
+    while (after !== null) after = await metastore.write("enterRun", run, after);
+    try {
+      return await metastore.write("markBlobs", run, blobs);
+    } finally {
+      // A download from the cache looks for no mark.
+      for (const { key } of blobs) cache.delete(key);
+    }
   }
 
   /**
-   * Deletes the replicas that were not used since a monotonic time, and returns those that are gone. The tombstones
-   * come first, so that a crash never makes a collected blob look lost. Meanwhile the blobs count as in transit, so
-   * that repair does not send them to the members that are faster.
+   * Returns the blobs that are gone. The tombstones come first, so that a crash never makes a deleted blob look lost.
+   * Meanwhile the blobs count as in transit, so that repair does not send them to the members that are faster.
    */
-  async deleteUnused(keys: readonly Key[], tombstone: Tombstone, cutoffMs: number): Promise<Set<Key>> {
-    const { metastore, localPeer, inventory, backend, cache } = this.options;
+  private async delete(run: LocalRun, keys: readonly Key[], markedByMs: number): Promise<Key[]> {
+    const { metastore, localPeer, fates, inventory, backend, view } = this.options;
     const endTransits = keys.map((key) => localPeer.inTransit.begin(key, "repair"));
     try {
-      await metastore.write("addTombstones", keys, tombstone);
+      const memberCount = view().nodes.length;
+      const condemned = await metastore.write("condemnBlobs", run, keys, { markedByMs, memberCount });
       const gone = new Set<Key>();
-      await forEachOf(keys, DELETIONS_CONCURRENCY, async (key) => {
-        // Only a node that may have a replica asks its storage, which takes a request on S3.
+      await forEachOf(condemned, DELETIONS_CONCURRENCY, async (key) => {
         const isGone = inventory.mayBeHere(key)
-          ? await localPeer.removeUnused(key, cutoffMs)
-          : !localPeer.uses.mayHaveSince(key, cutoffMs);
+          ? await localPeer.removeCondemned(key)
+          : fates.tombstoneOf(key) !== null;
         if (isGone) gone.add(key);
-        cache.delete(key);
       });
-      const isCollected = (key: Key) => gone.has(key);
-      const kept = keys.filter((key) => !isCollected(key));
-      if (kept.length > 0) await metastore.write("removeTombstones", kept);
-      if (backend.quarantinedKeys().some(isCollected)) await backend.deleteQuarantined?.(isCollected);
-      return gone;
+      const isDeleted = (key: Key) => gone.has(key);
+      if (backend.quarantinedKeys().some(isDeleted)) await backend.deleteQuarantined?.(isDeleted);
+      return [...gone];
     } finally {
       for (const endTransit of endTransits) endTransit();
     }
+  }
+}
+
+/** Sends a step to a member, which may be this node. Returns null if it keeps no marks, as Go nodes don't. */
+export async function askMember(
+  { view, participant }: Uses<"view"> & { readonly participant: Pick<Participant, "answer"> },
+  { uuid, peer }: ViewNode,
+  request: CleanUpRequest,
+  signal?: AbortSignal,
+): Promise<CleanUpAnswer | null> {
+  if (uuid === view().self) return participant.answer(request, signal);
+  try {
+    return (await peer.cleanUp?.(request, signal)) ?? null;
+  } catch (error) {
+    if (error instanceof PeerRefusal && UNKNOWN_STEP_CODES.includes(error.peerCode)) return null;
+    throw error;
   }
 }

@@ -1,20 +1,15 @@
 import type { Key } from "../../../../core/key.ts";
 import type { ReplicaStatus, Tombstone } from "../../../../dht/peer/peer.ts";
 import { askForReplicas, type ReplicaStatuses } from "../../../../dht/repair/ask-nodes.ts";
-import type { RepairPermit } from "../../../../dht/repair/repair.ts";
 import { lacks } from "../../../../dht/repair/repair-plan.ts";
-import type { LocalPeer } from "../../../../dht/replica/local-peer.ts";
 import type { Uses } from "../../services.ts";
-import type { Participant } from "./participant.ts";
-import type { RunNumbers } from "./run-numbers.ts";
 
-export interface TombstonesOptions extends Uses<"view" | "log"> {
-  readonly localPeer: Pick<LocalPeer, "uses" | "inTransit" | "knownTombstone">;
-  readonly participant: Pick<Participant, "deleteUnused">;
-  readonly runNumbers: Pick<RunNumbers, "atStart">;
-}
+export type TombstonesOptions = Uses<"view" | "log">;
 
-/** What repair and the search for losses conclude from the tombstones of clean-ups. */
+/**
+ * Tells a blob that a clean-up has deleted from one that was lost. That is all that a tombstone of another node means:
+ * repair ignores it, so a disk that an operator brings back restores the blobs that it has.
+ */
 export class Tombstones {
   private readonly options: TombstonesOptions;
 
@@ -27,13 +22,13 @@ export class Tombstones {
    * because they were stored again and then lost.
    */
   async among(keys: readonly Key[], signal: AbortSignal): Promise<Set<Key>> {
-    const collected = new Set<Key>();
+    const deleted = new Set<Key>();
     for (const [key, statuses] of await this.askAll(keys, signal)) {
       const tombstone = lastTombstoneIn(statuses);
       if (!tombstone || [...statuses.values()].some(isPresent)) continue;
-      if (this.doubtfulCount(tombstone, statuses) < this.options.view().leastReplicas) collected.add(key);
+      if (this.doubtfulCount(tombstone, statuses) < this.options.view().leastReplicas) deleted.add(key);
     }
-    return collected;
+    return deleted;
   }
 
   /**
@@ -54,58 +49,6 @@ export class Tombstones {
     if (all.some(hasLost)) return Number.POSITIVE_INFINITY;
     const certainCount = all.filter((status) => lacks(status) && hasTombstone(status)).length;
     return Math.max(memberCount, this.options.view().nodes.length) - certainCount;
-  }
-
-  /**
-   * Decides whether repair or a handover may copy a blob to a node that lacks it.
-   *
-   * A disk that has missed a clean-up still has the collected blobs, and repair would spread them again. But a replica
-   * beside the tombstones of other nodes may just as well be a new upload, so tombstones alone never delete it. The
-   * holder must know that its own replica is older: its disk had not heard of that clean-up when the process started,
-   * and the process has not used the replica since.
-   *
-   * Even an old replica may be needed. The blob may have been uploaded again, and this replica be the last one after a
-   * failure. Or an earlier process on the same disk has stored an upload in the seconds before it fetched the metadata.
-   * So the holder also asks all members, and deletes its replica only if their tombstones rule out an upload. It waits
-   * for silent members as long as repair would. In doubt the blob comes back, until the next clean-up.
-   */
-  async permitRepair(key: Key, statuses: ReplicaStatuses, signal: AbortSignal): Promise<RepairPermit> {
-    const { localPeer, participant, runNumbers, view, log } = this.options;
-    const { uses } = localPeer;
-    const tombstone = lastTombstoneIn(statuses);
-    const isHolder = isPresent(statuses.get(view().self));
-    // Only a holder can tell how old its replica is.
-    if (tombstone && !isHolder) return "later";
-
-    if (tombstone && tombstone.run > runNumbers.atStart && !uses.mayHaveSince(key, uses.sinceMs)) {
-      const answers = (await this.askAll([key], signal)).get(key) as ReplicaStatuses;
-      const { nodes, leastReplicas } = view();
-      const doubtfulCount = this.doubtfulCount(tombstone, answers);
-      if (doubtfulCount < leastReplicas) {
-        const gone = await participant.deleteUnused([key], tombstone, uses.sinceMs);
-        if (!gone.has(key)) return "later";
-        log.info({ key }, `deleted the replica of ${key}, which a clean-up had collected while this disk was away`);
-        return "deleted";
-      }
-      const expected = nodes.filter(({ uuid, live, awaited }) => (live || awaited) && !answers.has(uuid));
-      if (doubtfulCount - expected.length < leastReplicas) return "later";
-    }
-    return this.claim(key, isHolder) ? "now" : "later";
-  }
-
-  /**
-   * Makes a clean-up that runs now keep the blob, or the replica that is about to be copied would bring it back.
-   * Returns false if it is too late for that.
-   *
-   * The statuses are too old to tell. But a node writes its tombstone before it looks at its uses, so without a
-   * tombstone, that look is still to come. With one, a holder may go on once the blob is no longer in transit: its
-   * replica has then either been kept, or can't be read any more.
-   */
-  private claim(key: Key, isHolder: boolean): boolean {
-    const { localPeer } = this.options;
-    if (localPeer.knownTombstone(key) && (!isHolder || localPeer.inTransit.has(key))) return false;
-    localPeer.uses.note(key);
-    return true;
   }
 
   private askAll(keys: readonly Key[], signal: AbortSignal) {

@@ -1,0 +1,150 @@
+/**
+ * The standalone blobs that the list of a clean-up has lacked. Each node writes its own marks, and never replicates
+ * them. `model/objects/standalone/clean-up/coordinator.ts` has the protocol.
+ *
+ * Nobody tells a node which blobs a list names. Instead, each run renews the marks of those that it lacks, and a mark
+ * that the last run has not renewed has *lapsed*. So a run that breaks off can only delay a deletion.
+ */
+
+import { hexOf, type Key, keyOfHex } from "../../../core/key.ts";
+import type { CleanUpRun, Finding, UnlistedBlob } from "../../../dht/peer/clean-up-protocol.ts";
+import type { BlobUse } from "../../../dht/replica/blob-fates.ts";
+import { recall, remember } from "./local-state.ts";
+import type { SqliteFile } from "./sqlite-file.ts";
+import { addTombstone, createTombstones, hasTombstones, removeTombstone, tombstoneOf } from "./tombstones.ts";
+
+/** The first clean-up creates the table, so that an upgrade needs no room for it. A download sets `since_ms` to NULL. */
+const SCHEMA = `
+  CREATE TABLE IF NOT EXISTS clean_up_marks (
+    hash BLOB PRIMARY KEY,
+    run INTEGER NOT NULL,
+    since_ms INTEGER
+  ) STRICT, WITHOUT ROWID;
+`;
+
+const LAST_RUN = "clean-up";
+
+/** Keeps one transaction, and the log that it needs on a full disk, small. */
+const SWEEP_COUNT = 10_000;
+
+/** A run as one node sees it. */
+export interface LocalRun extends CleanUpRun {
+  /** Changes when a member is removed. That member may have been the only one to know that a marked blob was used. */
+  readonly removals: string;
+}
+
+/** The last run that has marked here, and what its list has lacked so far. */
+interface LastRun extends Pick<LocalRun, "id" | "list" | "removals"> {
+  readonly count: number;
+  readonly bytes: number;
+  readonly isOverLimit: boolean;
+}
+
+function hasMarks(db: SqliteFile): boolean {
+  return db.defines("clean_up_marks") && db.getColumns("SELECT 1 FROM clean_up_marks LIMIT 1") !== undefined;
+}
+
+/** False if no blob has a mark or a tombstone. */
+export function hasCleanedUp(db: SqliteFile): boolean {
+  return hasMarks(db) || hasTombstones(db);
+}
+
+function rowOf(db: SqliteFile, blobHash: Key) {
+  if (!db.defines("clean_up_marks")) return undefined;
+  const select = "SELECT run, since_ms FROM clean_up_marks WHERE hash = unhex(?)";
+  return db.get<{ run: number; since_ms: number | null }>(select, hexOf(blobHash));
+}
+
+/** Another thread may turn the mark into a tombstone between the two queries, so the mark must be read first. */
+export function isEndangered(db: SqliteFile, blobHash: Key): boolean {
+  return typeof rowOf(db, blobHash)?.since_ms === "number" || tombstoneOf(db, blobHash) !== null;
+}
+
+/** Returns a test for whether a mark still counts in this run, given the run that has last renewed it. */
+function validityIn(db: SqliteFile, run: LocalRun): (renewedBy: number) => boolean {
+  const last = recall<LastRun>(db, LAST_RUN);
+  if (!last || last.isOverLimit || last.removals !== run.removals) return () => false;
+  // The same list again names no further blob. So a run that broke off can be repeated without losing its marks.
+  return (renewedBy) => last.list === run.list || renewedBy === last.id;
+}
+
+export function marksOf(db: SqliteFile, run: LocalRun, blobHashes: readonly Key[]): Finding["mark"][] {
+  const isValid = validityIn(db, run);
+  return blobHashes.map((blobHash) => {
+    const row = rowOf(db, blobHash);
+    return row && isValid(row.run) ? (row.since_ms ?? "read") : null;
+  });
+}
+
+/**
+ * Makes a run the last one, in steps that drop the lapsed marks. Begin with "", and pass each result to the next call
+ * until it is null.
+ */
+export function enterRun(db: SqliteFile, run: LocalRun, afterHex: string): string | null {
+  if (recall<LastRun>(db, LAST_RUN)?.id === run.id) return null;
+  db.exec(SCHEMA);
+  createTombstones(db);
+  const isValid = validityIn(db, run);
+  const select = "SELECT lower(hex(hash)) AS hex, run FROM clean_up_marks WHERE hash > unhex(?) ORDER BY hash LIMIT ?";
+  const rows = db.all<{ hex: string; run: number }>(select, afterHex, SWEEP_COUNT);
+  for (const row of rows) if (!isValid(row.run)) removeMark(db, keyOfHex(row.hex));
+  const last = rows[SWEEP_COUNT - 1];
+  if (last) return last.hex;
+  const { id, list, removals } = run;
+  remember(db, LAST_RUN, { id, list, removals, count: 0, bytes: 0, isOverLimit: false } satisfies LastRun);
+  return null;
+}
+
+/**
+ * Marks blobs, or renews their marks, for the run that was entered last. Returns false if its list has lacked more than
+ * it may. All marks then lapse, so that a job which repeats such a list never gets further.
+ */
+export function markBlobs(db: SqliteFile, run: LocalRun, blobs: readonly UnlistedBlob[]): boolean {
+  const last = recall<LastRun>(db, LAST_RUN);
+  if (last?.id !== run.id || last.isOverLimit) return false;
+  let { count, bytes } = last;
+  for (const { key, sizeBytes, isNew } of blobs) {
+    const row = rowOf(db, key);
+    if (row?.run !== run.id) {
+      count++;
+      bytes += sizeBytes;
+    }
+    const sinceMs = isNew ? db.nowMs : (row?.since_ms ?? db.nowMs);
+    db.run("INSERT OR REPLACE INTO clean_up_marks VALUES (unhex(?), ?, ?)", hexOf(key), run.id, sinceMs);
+  }
+  const isOverLimit = run.limit !== undefined && (count > run.limit.count || bytes > run.limit.bytes);
+  remember(db, LAST_RUN, { ...last, count, bytes, isOverLimit } satisfies LastRun);
+  return !isOverLimit;
+}
+
+/** Turns the marks that this run has renewed, and that are old enough, into tombstones. Returns their blobs. */
+export function condemnBlobs(
+  db: SqliteFile,
+  run: LocalRun,
+  blobHashes: readonly Key[],
+  { markedByMs, memberCount }: { readonly markedByMs: number; readonly memberCount: number },
+): Key[] {
+  const last = recall<LastRun>(db, LAST_RUN);
+  if (last?.id !== run.id || last.isOverLimit || last.removals !== run.removals) return [];
+  const condemned = blobHashes.filter((blobHash) => {
+    const row = rowOf(db, blobHash);
+    return row?.run === run.id && row.since_ms !== null && row.since_ms <= markedByMs;
+  });
+  for (const blobHash of condemned) {
+    removeMark(db, blobHash);
+    addTombstone(db, blobHash, { run: run.begunMs, memberCount });
+  }
+  return condemned;
+}
+
+/** After a download, the row stays without its mark, so that the next run can report it. */
+export function noteBlobUse(db: SqliteFile, blobHash: Key, use: BlobUse): void {
+  removeTombstone(db, blobHash);
+  if (!db.defines("clean_up_marks")) return;
+  if (use === "read") db.run("UPDATE clean_up_marks SET since_ms = NULL WHERE hash = unhex(?)", hexOf(blobHash));
+  else removeMark(db, blobHash);
+}
+
+function removeMark(db: SqliteFile, blobHash: Key): void {
+  db.run("DELETE FROM clean_up_marks WHERE hash = unhex(?)", hexOf(blobHash));
+}
