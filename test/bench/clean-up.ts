@@ -1,15 +1,16 @@
 /**
- * `npm run campaign bench-clean-up [-- --counts 100000,1000000 --bytes 1024]`: lets `cask gc` delete half of the blobs
- * of one node, for stores of several sizes. Prints the time for each blob, and the peak memory of the node and of the
- * command. It needs Linux.
+ * `npm run campaign bench-clean-up [-- --counts 100000,1000000 --bytes 1024]`: lets `cask gc` mark half of the blobs
+ * of one node and then delete them, for stores of several sizes. Prints the time of each run, and the peak memory of the
+ * node and of the command. It needs Linux.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
+import { appendFileSync, mkdtempSync, rmSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import type { StatusOfAll } from "../../src/api/schemas/status.ts";
 import { Cask } from "../../src/client/cask-on-node.ts";
@@ -20,6 +21,9 @@ import { type Server, startNode } from "./servers.ts";
 import { cpuSeconds } from "./wrk.ts";
 
 const TOKEN = "secret-of-the-operator";
+
+/** A list counts as older by the time that its run takes to begin. */
+const EXPORT_AFTER_MS = 2_000;
 
 const { values: options } = parseArgs({
   options: { counts: { type: "string", default: "100000,1000000" }, bytes: { type: "string", default: "1024" } },
@@ -37,25 +41,32 @@ for (const count of options.counts.split(",").map(Number)) {
       CASK_ACCESS_KEYS: `operator:${TOKEN}:admin`,
     };
     const server = await startNode({ name: "node", main: "dist/main.js", folder, settings });
-    await measure(server, count, join(folder, "used.txt")).finally(() => server.stop());
+    await measureBoth(server, count, join(folder, "used.txt")).finally(() => server.stop());
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
-async function measure(server: Server, count: number, list: string): Promise<void> {
+async function measureBoth(server: Server, count: number, list: string): Promise<void> {
   const cask = new Cask({ nodes: server.url, token: TOKEN });
   const hasCounted = async () => (await cask.requests.json<StatusOfAll>("/status/?notices")).blobs?.count !== undefined;
   await cask.requests.send("/workers/scrub/pause/", { method: "POST" });
   await until("the node has counted its blobs", hasCounted);
   let listedCount = 0;
   for await (const { key } of cask.blobs()) if (listedCount++ % 2 === 0) appendFileSync(list, `${key}\n`);
+  await measure(server, count, list, "marked");
+  await sleep(EXPORT_AFTER_MS);
+  const now = new Date();
+  utimesSync(list, now, now);
+  await measure(server, count, list, "deleted");
+}
 
+async function measure(server: Server, count: number, list: string, outcome: "marked" | "deleted"): Promise<void> {
   const nodeBeforeMib = proportionalMib(server.pids);
   const peaks = { node: 0, command: 0 };
   const begunMs = performance.now();
   const cpuBefore = cpuSeconds(server.pids);
-  const args = ["dist/cli/cask.js", "gc", "--keep", list, "--older-than", "0s", "--yes", "--json"];
+  const args = ["dist/cli/cask.js", "gc", "--keep", list, "--older-than", "0s", "--up-to", "50%", "--yes", "--json"];
   const env = { CASK_URL: server.url, CASK_TOKEN: TOKEN };
   const command = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "ignore"] });
   const sampling = setInterval(() => {
@@ -67,8 +78,10 @@ async function measure(server: Server, count: number, list: string): Promise<voi
 
   const seconds = (performance.now() - begunMs) / 1_000;
   const cpuUs = (1e6 * (cpuSeconds(server.pids) - cpuBefore)) / count;
-  assert.equal(JSON.parse(printed).deleted.count, Math.floor(count / 2));
-  console.log(`${count} blobs: ${seconds.toFixed(1)} s, ${((1e6 * seconds) / count).toFixed(0)} µs for each`);
+  assert.equal(JSON.parse(printed)[outcome].count, Math.floor(count / 2));
+  console.log(
+    `${count} blobs, half ${outcome}: ${seconds.toFixed(1)} s, ${((1e6 * seconds) / count).toFixed(0)} µs for each`,
+  );
   console.log(
     `  the node: ${cpuUs.toFixed(0)} µs of CPU time for each, ${nodeBeforeMib.toFixed(0)} MiB before, peak ${peaks.node.toFixed(0)} MiB`,
   );

@@ -8,7 +8,7 @@ import type { PublicInterface } from "../support/compatibility/public-interface.
 import { fixtureOf, LAST_RELEASE } from "../support/compatibility/releases.ts";
 
 /** Entries of `interface.json`, such as "POST /verify/". Empty this list when the next release is recorded. */
-const WITHDRAWN: string[] = [];
+const WITHDRAWN = ["POST /blobs/missing/"];
 
 let current: PublicInterface;
 

@@ -68,9 +68,7 @@ async function readList(path: string): Promise<KeyTable> {
   const isInput = path === "-";
   const name = isInput ? "the standard input" : path;
   const hashes = await readHashList(isInput ? process.stdin : createReadStream(path), name).catch((error: unknown) => {
-    const { code, message } = asCaskError(error, "BAD_REQUEST", `can't read ${name}`);
-    // The reader words its refusal for a clean-up.
-    throw new CaskError(code, message.replace("nothing was deleted", "nothing was restored"), error);
+    throw asCaskError(error, "BAD_REQUEST", `can't read ${name}`);
   });
   if (hashes.count > 0) return hashes;
   throw new CaskError("BAD_REQUEST", "nothing was restored, because the list is empty. Check the query that makes it");

@@ -88,5 +88,5 @@ function adviceFor(text: string, isFirst: boolean): string {
 
 function noHash(place: string, text: string, advice: string): CaskError {
   const shown = JSON.stringify(text.length > SHOWN_CHARS ? `${text.slice(0, SHOWN_CHARS)}…` : text);
-  return new CaskError("BAD_REQUEST", `nothing was deleted, because ${place} is not a hash: ${shown}. ${advice}`);
+  return new CaskError("BAD_REQUEST", `nothing was changed, because ${place} is not a hash: ${shown}. ${advice}`);
 }

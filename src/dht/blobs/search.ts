@@ -72,7 +72,9 @@ export function judge(
   // others would have it. This does not hold if a replica is known to be corrupt or lost, because
   // the same fault may have affected others.
   const wasStored = answers.some(({ status }) => status.state === "unknown" && status.wasStored);
-  const certain = view.joined && !wasStored && unmet.length === 0 && unsure.length < view.leastReplicas;
+  // Nor does it hold if a download has saved one replica while a clean-up was deleting the others.
+  const leastReplicas = answers.some(({ status }) => status.tombstone?.isPartial) ? 1 : view.leastReplicas;
+  const certain = view.joined && !wasStored && unmet.length === 0 && unsure.length < leastReplicas;
   return { found: false, certain, unsure: [...unsure, ...unmet.map((url) => `${url} (knows other members)`)] };
 }
 

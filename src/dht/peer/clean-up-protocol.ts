@@ -38,6 +38,7 @@ const REQUEST = v.variant("step", [
   v.object({ step: v.literal("check"), run: RUN, keys: batchOf(KEY) }),
   v.object({ step: v.literal("mark"), run: RUN, blobs: batchOf(UNLISTED) }),
   v.object({ step: v.literal("delete"), run: RUN, keys: batchOf(KEY), markedByMs: AMOUNT }),
+  v.object({ step: v.literal("finish"), run: RUN, keys: batchOf(KEY) }),
   v.object({ step: v.literal("spare"), key: KEY }),
 ]);
 export type CleanUpRequest = v.InferOutput<typeof REQUEST>;

@@ -86,6 +86,8 @@ export interface Tombstone {
   readonly run: number;
   /** How many members took part, each with such a note. */
   readonly memberCount: number;
+  /** The run has not confirmed that all members have deleted their replicas. A single one may be left. */
+  readonly isPartial?: true;
 }
 
 export type ReplicaStatus = StoredStatus & {

@@ -24,12 +24,13 @@ export function parseHasOptions(json: Json): HasOptions {
 export function parseStatuses(json: Json, expected: number): ReplicaStatus[] {
   return listIn(json, "holdings", expected).map((value) => {
     const { inTransit, deleted, tombstone } = fieldsOf(value);
-    const { run, memberCount } = fieldsOf(tombstone);
+    const { run, memberCount, isPartial } = fieldsOf(tombstone);
+    const partial = isPartial === true && ({ isPartial } as const);
     return {
       ...parseStatus(value),
       ...(inTransit === true && { inTransit }),
       ...((deleted === "collected" || deleted === "banned") && { deleted }),
-      ...(isAmount(run) && isAmount(memberCount) && { tombstone: { run, memberCount } }),
+      ...(isAmount(run) && isAmount(memberCount) && { tombstone: { run, memberCount, ...partial } }),
     };
   });
 }

@@ -44,8 +44,11 @@ export const FATES = {
 
 export type Fate = keyof typeof FATES;
 
-/** `read`: a client has asked for the blob. `store`: the node has stored a replica, or another one relies on it. */
-export type BlobUse = "read" | "store";
+/**
+ * `store`: the blob was uploaded or repaired, or another node relies on the replica here. `read`: a download relies on
+ * it. `answer`: this node answers a download, for which any node may have the replica.
+ */
+export type BlobUse = "store" | "read" | "answer";
 
 /**
  * The fates that the metadata database holds, which is all that this folder knows of it. The last four of the table

@@ -8,10 +8,11 @@
 
 import { hexOf, type Key, keyOfHex } from "../../../core/key.ts";
 import type { CleanUpRun, Finding, UnlistedBlob } from "../../../dht/peer/clean-up-protocol.ts";
+import type { Tombstone } from "../../../dht/peer/peer.ts";
 import type { BlobUse } from "../../../dht/replica/blob-fates.ts";
 import { recall, remember } from "./local-state.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
-import { addTombstone, createTombstones, hasTombstones, removeTombstone, tombstoneOf } from "./tombstones.ts";
+import { addTombstone, createTombstones, hasTombstones, removeTombstone, storedTombstoneOf } from "./tombstones.ts";
 
 /** The first clean-up creates the table, so that an upgrade needs no room for it. A download sets `since_ms` to NULL. */
 const SCHEMA = `
@@ -55,9 +56,15 @@ function rowOf(db: SqliteFile, blobHash: Key) {
   return db.get<{ run: number; since_ms: number | null }>(select, hexOf(blobHash));
 }
 
-/** Another thread may turn the mark into a tombstone between the two queries, so the mark must be read first. */
+/** Another thread may replace the mark by a tombstone between the two queries, so the mark must be read first. */
 export function isEndangered(db: SqliteFile, blobHash: Key): boolean {
-  return typeof rowOf(db, blobHash)?.since_ms === "number" || tombstoneOf(db, blobHash) !== null;
+  return typeof rowOf(db, blobHash)?.since_ms === "number" || storedTombstoneOf(db, blobHash) !== null;
+}
+
+/** A tombstone is partial until `finishBlobs` removes the mark beside it. */
+export function tombstoneOf(db: SqliteFile, blobHash: Key): Tombstone | null {
+  const tombstone = storedTombstoneOf(db, blobHash);
+  return tombstone && rowOf(db, blobHash) ? { ...tombstone, isPartial: true } : tombstone;
 }
 
 /** Returns a test for whether a mark still counts in this run, given the run that has last renewed it. */
@@ -117,7 +124,7 @@ export function markBlobs(db: SqliteFile, run: LocalRun, blobs: readonly Unliste
   return !isOverLimit;
 }
 
-/** Turns the marks that this run has renewed, and that are old enough, into tombstones. Returns their blobs. */
+/** Writes tombstones beside the marks that this run has renewed, and that are old enough. Returns their blobs. */
 export function condemnBlobs(
   db: SqliteFile,
   run: LocalRun,
@@ -130,19 +137,23 @@ export function condemnBlobs(
     const row = rowOf(db, blobHash);
     return row?.run === run.id && row.since_ms !== null && row.since_ms <= markedByMs;
   });
-  for (const blobHash of condemned) {
-    removeMark(db, blobHash);
-    addTombstone(db, blobHash, { run: run.begunMs, memberCount });
-  }
+  for (const blobHash of condemned) addTombstone(db, blobHash, { run: run.begunMs, memberCount });
   return condemned;
+}
+
+/** Removes the marks of blobs that all members have deleted. */
+export function finishBlobs(db: SqliteFile, run: LocalRun, blobHashes: readonly Key[]): void {
+  for (const blobHash of blobHashes) if (rowOf(db, blobHash)?.run === run.id) removeMark(db, blobHash);
 }
 
 /** After a download, the row stays without its mark, so that the next run can report it. */
 export function noteBlobUse(db: SqliteFile, blobHash: Key, use: BlobUse): void {
+  // This node has just deleted its replica. Until repair replaces that, its "absent" must not count toward a 404.
+  if (use === "answer" && tombstoneOf(db, blobHash)?.isPartial) return;
   removeTombstone(db, blobHash);
   if (!db.defines("clean_up_marks")) return;
-  if (use === "read") db.run("UPDATE clean_up_marks SET since_ms = NULL WHERE hash = unhex(?)", hexOf(blobHash));
-  else removeMark(db, blobHash);
+  if (use === "store") removeMark(db, blobHash);
+  else db.run("UPDATE clean_up_marks SET since_ms = NULL WHERE hash = unhex(?)", hexOf(blobHash));
 }
 
 function removeMark(db: SqliteFile, blobHash: Key): void {

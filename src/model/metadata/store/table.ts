@@ -21,7 +21,6 @@ import { hasCollectedBlobs } from "./revived-blobs.ts";
 import * as rowRepair from "./row-repair.ts";
 import * as sizes from "./sizes.ts";
 import { SqliteFile, type SqliteFileOptions } from "./sqlite-file.ts";
-import * as tombstones from "./tombstones.ts";
 import * as vectors from "./version-vectors.ts";
 import { rearrangedBy } from "./versions/current-version.ts";
 import * as erasure from "./versions/erasure.ts";
@@ -44,8 +43,7 @@ const QUERIES = {
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "bannedBlobs", "isDeleted", "hasEnded"),
   ...pick(gc, "deletionOf", "nextCollectedBlob", "hasDeletedBlobs", "hasOldDeletions", "bansSince"),
-  ...pick(marks, "hasCleanedUp", "isEndangered", "marksOf"),
-  ...pick(tombstones, "tombstoneOf"),
+  ...pick(marks, "hasCleanedUp", "isEndangered", "marksOf", "tombstoneOf"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "purgeMark", "knownSinceMs", "bornMs"),
   ...pick(purgedPlaces, "hasPurgedPlaces", "purgedPage", "countInPlace"),
   ...pick(outgoing, "answer", "changes"),

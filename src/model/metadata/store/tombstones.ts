@@ -24,7 +24,7 @@ export function hasTombstones(db: SqliteFile): boolean {
   return db.defines("tombstones") && db.getColumns("SELECT 1 FROM tombstones LIMIT 1") !== undefined;
 }
 
-export function tombstoneOf(db: SqliteFile, blobHash: Key): Tombstone | null {
+export function storedTombstoneOf(db: SqliteFile, blobHash: Key): Tombstone | null {
   if (!db.defines("tombstones")) return null;
   const select = "SELECT run, members FROM tombstones WHERE hash = unhex(?)";
   const row = db.getColumns<[run: number, members: number]>(select, hexOf(blobHash));

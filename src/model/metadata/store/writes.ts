@@ -120,6 +120,7 @@ export const WRITES = {
   enterRun: write(marks.enterRun, LONG, LOCAL, ANY_TIME),
   markBlobs: write(marks.markBlobs, LONG, LOCAL, ANY_TIME),
   condemnBlobs: write(marks.condemnBlobs, LONG, LOCAL, ANY_TIME),
+  finishBlobs: write(marks.finishBlobs, LONG, LOCAL, ANY_TIME),
   noteBlobUse: write(marks.noteBlobUse, LOCAL, ANY_TIME),
   reviveBlobs: write(reviveBlobs, LOCAL),
   requireRoom: write(requireRoom, ADDS_DATA, LOCAL, ANY_TIME, { renewsToken: false }),

@@ -81,18 +81,28 @@ test("a download leaves a trace for the next run, and an upload leaves none", ()
   expect(condemn(runOf(1), 9)).toEqual([]);
 });
 
-test("only the last run turns marks into tombstones, and only those that are old enough", () => {
+test("only the last run writes tombstones, and only for marks that are old enough", () => {
   mark(runOf(1), [A]);
   mark(runOf(2), [A, B]);
   expect(condemn(runOf(1), 9)).toEqual([]);
   expect(condemn(runOf(2), 1)).toEqual([A]);
-  expect(table.tombstoneOf(A)).toEqual({ run: 2, memberCount: 3 });
   expect(table.tombstoneOf(B)).toBeNull();
+});
+
+test("a tombstone is partial until its run has finished, even if the node answers a download meanwhile", () => {
+  mark(runOf(1), [A]);
+  condemn(runOf(1), 1);
+  table.noteBlobUse(A, "answer");
+  expect(table.tombstoneOf(A)).toEqual({ run: 1, memberCount: 3, isPartial: true });
+  table.finishBlobs(runOf(1), [A]);
+  expect(table.tombstoneOf(A)).toEqual({ run: 1, memberCount: 3 });
+  table.noteBlobUse(A, "answer");
+  expect(table.tombstoneOf(A)).toBeNull();
 });
 
 test("a tombstone is no mark, bans nothing, and is forgotten after 90 days", () => {
   mark(runOf(1), [A]);
-  condemn(runOf(1), 1);
+  table.finishBlobs(runOf(1), condemn(runOf(1), 1));
   expect(table.marksOf(runOf(2), [A])).toEqual([null]);
   expect(table.isDeleted(A)).toBe(false);
 

@@ -113,7 +113,7 @@ describe("on one node", () => {
     const body = JSON.stringify({ keys: [key, ...missing] });
     const report = (headers = {}) => fetch(`${nodes.urls[0]}/backup/missing/`, { method: "POST", headers, body });
     expect((await report()).status).toBe(403);
-    expect(await (await report(AS_OPERATOR)).json()).toEqual({ given_up: [], collected: [] });
+    expect(await (await report(AS_OPERATOR)).json()).toEqual({ given_up: [] });
     expect((await nodes.run("lost")).match(/sha1:\w+/g)).toEqual(missing);
   });
 

@@ -52,6 +52,12 @@ export const CLEAN_UP_MUTANTS = [
     ],
   },
   {
+    name: "partly-deleted-blob-gets-404",
+    what: "a search assumes the usual number of replicas, although a download has saved only one",
+    hunter: "clean-up",
+    edits: [{ file: "src/dht/blobs/search.ts", from: "status.tombstone?.isPartial", to: "!status" }],
+  },
+  {
     name: "marks-never-lapse",
     what: "a list that names a blob leaves its mark",
     hunter: "clean-up",

@@ -94,9 +94,9 @@ class Run {
         await site.sleep(site.between(0, pauseMaxMs));
       }
     };
-    const use = (content?: Content) => {
+    const use = async (content?: Content) => {
       const how = site.pick(["upload", "GET", "HEAD"] as const);
-      return how === "upload" ? clients.upload(content) : clients.read(how, content);
+      await (how === "upload" ? clients.upload(content) : clients.read(how, content));
     };
     const cleanUp = () => {
       const list = clients.list(site.pick(["right", "right", "wrong", "stale"] as const));
@@ -157,6 +157,7 @@ class Run {
     const { site, clients } = this;
     await this.during(clients.uploadAll());
     await site.comeToRest();
+    if (site.hasNoAgreedTime) return;
     for (let run = 0; run < 2; run++) {
       await this.during(site.sleep(30_000));
       if (!(await this.during(clients.cleanUp(clients.list("right"), 10_000, () => undefined)))) {

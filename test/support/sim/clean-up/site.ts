@@ -1,5 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
 import type { Random } from "../../../../src/core/random.ts";
+import { DIFFERENCE_MAX_MS } from "../../../../src/model/metadata/store/cluster-clock.ts";
 import type { NodeRun, SimSettings } from "../node-run.ts";
 import { type Host, SimCluster } from "../sim-cluster.ts";
 import { Ledger } from "./ledger.ts";
@@ -37,6 +38,13 @@ export class Site {
 
   get members(): Host[] {
     return this.cluster.hosts.filter(({ retired }) => !retired);
+  }
+
+  /** The clocks of an even number of members can split in two halves, and no clean-up may run then. */
+  get hasNoAgreedTime(): boolean {
+    const times = this.members.map(({ run }) => run?.clock.wallMs() ?? 0).sort((a, b) => a - b);
+    const middle = times.length / 2;
+    return Number.isInteger(middle) && (times[middle] as number) - (times[middle - 1] as number) > DIFFERENCE_MAX_MS;
   }
 
   chance(probability: number): boolean {

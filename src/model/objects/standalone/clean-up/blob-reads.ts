@@ -41,7 +41,7 @@ export class BlobReads {
     try {
       const live = view().nodes.filter((node) => node.live);
       await Promise.any(live.map((node) => this.spareAt(node, key)));
-      await fates.noteUse(key, "read");
+      await fates.noteUse(key, "answer");
     } catch (error) {
       const problem = `${key} could not be saved from a clean-up, which has marked it or is deleting it`;
       throw new CaskError("DONT_KNOW", `${problem}. Try again at another node, or upload it`, error);

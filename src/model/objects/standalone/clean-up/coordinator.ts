@@ -6,20 +6,22 @@
  * - It was made at least the run's age limit after the mark, by the cluster's clock.
  * - Every member still has its mark. A use removes it, and a new member or a new disk has none.
  *
- * Each batch takes three steps, and each step needs an answer from every member:
+ * Each batch takes four steps, and each step needs an answer from every member:
  *
  * 1. `check`: each node reports its marks, and reads its replicas to make sure that they belong to no object. A dry run
  *    ends here.
  * 2. `mark`: each node renews its marks. If any node lacked one, it counts from now on all of them.
- * 3. `delete`: each node turns the marks that are old enough into tombstones. Then it deletes each replica whose
+ * 3. `delete`: each node writes a tombstone beside each mark that is old enough. Then it deletes each replica whose
  *    tombstone is still there, under the lock that a commit of the same blob takes.
+ * 4. `finish`: each node removes the marks of the blobs that all have deleted. Until then a single replica may be left,
+ *    so a 404 needs an answer from every member (`dht/blobs/search.ts`).
  *
  * A use before the first step saves all replicas. A later one saves those that it relies on, and repair makes the rest:
  * a node removes its mark and its tombstone, under that lock, before it reports a replica as stored, vouches for it, or
  * lets a client download it (`blob-reads.ts`).
  *
  * No node refuses an upload, and nothing is left to do after a crash. A blob that was only partly deleted is not
- * reported as deleted. Repair completes it, and the next run marks it again.
+ * reported as deleted. The next run deletes the rest, or marks it again if repair has been faster.
  */
 
 import * as v from "valibot";
@@ -125,11 +127,13 @@ export class CleanUpCoordinator {
       }
     }
 
-    const gone = new Set(isDryRun ? due : await this.delete(run, due, markedByMs, signal));
+    const gone = new Set(isDryRun ? due : await this.delete(run, due, markedByMs));
     for (const key of due) {
       if (gone.has(key)) result.deleted.push(key);
       else result.kept.push({ key, reason: "used" });
     }
+    // This includes the blobs that were absent, because an earlier attempt may have broken off just before this step.
+    if (!isDryRun && result.deleted.length > 0) await this.askAll({ step: "finish", run, keys: result.deleted });
     return result;
   }
 
@@ -157,21 +161,21 @@ export class CleanUpCoordinator {
     }
   }
 
-  /** Returns the blobs of which no member has a replica any more. */
-  private async delete(run: CleanUpRun, keys: Key[], markedByMs: number, signal: AbortSignal): Promise<Key[]> {
+  /** Returns the blobs of which no member has a replica any more. It goes on even if the client leaves. */
+  private async delete(run: CleanUpRun, keys: Key[], markedByMs: number): Promise<Key[]> {
     if (keys.length === 0) return [];
     // Before the step, because the hashes are needed to undo it even if it breaks off.
     for (let at = 0; at < keys.length; at += HASHES_PER_LOG_LINE) {
       const some = keys.slice(at, at + HASHES_PER_LOG_LINE);
       this.options.log.info({ keys: some }, `a clean-up is deleting ${formatCount(some.length, "blob")}`);
     }
-    const answers = await this.askAll({ step: "delete", run, keys, markedByMs }, signal);
+    const answers = await this.askAll({ step: "delete", run, keys, markedByMs });
     const goneOfMembers = [...answers.values()].map(({ gone }) => new Set(gone));
     return keys.filter((key) => goneOfMembers.every((gone) => gone.has(key)));
   }
 
   /** Asks nobody if a member is known to be down. */
-  private async askAll(request: Extract<CleanUpRequest, { run: CleanUpRun }>, signal: AbortSignal) {
+  private async askAll(request: Extract<CleanUpRequest, { run: CleanUpRun }>, signal?: AbortSignal) {
     const { nodes, membersDigest } = this.options.view();
     if (membersDigest !== request.run.members) {
       throw new CaskError("DONT_KNOW", "the members have changed during the clean-up. Begin it again");
@@ -181,12 +185,12 @@ export class CleanUpCoordinator {
 
     const asks = nodes.map(async (node) => [node, await this.ask(node, request, signal)] as const);
     const answers = new Map(await Promise.all(asks));
-    signal.throwIfAborted();
+    signal?.throwIfAborted();
     for (const [node, { refusal }] of answers) if (refusal !== undefined) throw refused(node, refusal);
     return answers;
   }
 
-  private async ask(node: ViewNode, request: CleanUpRequest, signal: AbortSignal): Promise<CleanUpAnswer> {
+  private async ask(node: ViewNode, request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer> {
     try {
       const answer = await askMember(this.options, node, request, signal);
       return answer ?? { refusal: "can't mark blobs. Upgrade it, and try again" };

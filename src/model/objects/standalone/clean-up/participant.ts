@@ -21,10 +21,13 @@ const DELETIONS_CONCURRENCY = 64;
 
 const WAITING_BATCHES_MAX_COUNT = 8;
 
+/** How long repair leaves deleted blobs alone if their run does not take its next step. */
+const NEXT_STEP_WAIT_MS = 30_000;
+
 /** How earlier releases answer these steps: 0.11 has others, and 0.10 lacks the route, without or with access keys. */
 const UNKNOWN_STEP_CODES = ["BAD_REQUEST", "NO_ROUTE", "UNAUTHORIZED"];
 
-export interface ParticipantOptions extends Uses<"metastore" | "view" | "log"> {
+export interface ParticipantOptions extends Uses<"metastore" | "view" | "clock" | "log"> {
   readonly localPeer: LocalPeer;
   readonly fates: Pick<BlobFates, "tombstoneOf">;
   readonly inventory: Pick<Inventory, "mayBeHere">;
@@ -38,23 +41,28 @@ export interface ParticipantOptions extends Uses<"metastore" | "view" | "log"> {
 export class Participant {
   private readonly options: ParticipantOptions;
   private readonly batches = new Semaphore("clean-up", 1, WAITING_BATCHES_MAX_COUNT);
+  /** Ends the transit of the blobs of the last deletion. */
+  private endTransit: (() => void) | undefined;
 
   constructor(options: ParticipantOptions) {
     this.options = options;
   }
 
   async answer(request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer> {
-    const { localPeer, view, removals } = this.options;
+    const { metastore, localPeer, view, removals } = this.options;
     // A client waits for this step, so it does not queue behind batches.
     if (request.step === "spare") return { isSpared: await localPeer.spare(request.key, "read") };
     return this.batches.run(async () => {
+      this.endTransit?.();
       if (!view().joined || view().membersDigest !== request.run.members) {
         return { refusal: "knows other members. Try again when they agree" };
       }
       const run = { ...request.run, removals: removals() };
       if (request.step === "check") return { findings: await this.check(run, request.keys, signal) };
       if (request.step === "mark") return { isOverLimit: !(await this.mark(run, request.blobs)) };
-      return { gone: await this.delete(run, request.keys, request.markedByMs) };
+      if (request.step === "delete") return { gone: await this.delete(run, request.keys, request.markedByMs) };
+      await metastore.write("finishBlobs", run, request.keys);
+      return {};
     }, signal);
   }
 
@@ -99,29 +107,32 @@ export class Participant {
     }
   }
 
-  /**
-   * Returns the blobs that are gone. The tombstones come first, so that a crash never makes a deleted blob look lost.
-   * Meanwhile the blobs count as in transit, so that repair does not send them to the members that are faster.
-   */
+  /** Returns the blobs that are gone. The tombstones come first, so that a crash never makes a deleted blob look lost. */
   private async delete(run: LocalRun, keys: readonly Key[], markedByMs: number): Promise<Key[]> {
     const { metastore, localPeer, fates, inventory, backend, view } = this.options;
-    const endTransits = keys.map((key) => localPeer.inTransit.begin(key, "repair"));
-    try {
-      const memberCount = view().nodes.length;
-      const condemned = await metastore.write("condemnBlobs", run, keys, { markedByMs, memberCount });
-      const gone = new Set<Key>();
-      await forEachOf(condemned, DELETIONS_CONCURRENCY, async (key) => {
-        const isGone = inventory.mayBeHere(key)
-          ? await localPeer.removeCondemned(key)
-          : fates.tombstoneOf(key) !== null;
-        if (isGone) gone.add(key);
-      });
-      const isDeleted = (key: Key) => gone.has(key);
-      if (backend.quarantinedKeys().some(isDeleted)) await backend.deleteQuarantined?.(isDeleted);
-      return [...gone];
-    } finally {
-      for (const endTransit of endTransits) endTransit();
-    }
+    this.beginTransit(keys);
+    const memberCount = view().nodes.length;
+    const condemned = await metastore.write("condemnBlobs", run, keys, { markedByMs, memberCount });
+    const gone = new Set<Key>();
+    await forEachOf(condemned, DELETIONS_CONCURRENCY, async (key) => {
+      const isGone = inventory.mayBeHere(key) ? await localPeer.removeCondemned(key) : fates.tombstoneOf(key) !== null;
+      if (isGone) gone.add(key);
+    });
+    const isDeleted = (key: Key) => gone.has(key);
+    if (backend.quarantinedKeys().some(isDeleted)) await backend.deleteQuarantined?.(isDeleted);
+    return [...gone];
+  }
+
+  /** Until the next step, the blobs count as in transit, so that repair does not fetch them from a slower member. */
+  private beginTransit(keys: readonly Key[]): void {
+    const { localPeer, clock } = this.options;
+    const ends = keys.map((key) => localPeer.inTransit.begin(key, "repair"));
+    const cancelTimer = clock.timer(NEXT_STEP_WAIT_MS, () => this.endTransit?.());
+    this.endTransit = () => {
+      this.endTransit = undefined;
+      cancelTimer();
+      for (const end of ends) end();
+    };
   }
 }
 
