@@ -326,9 +326,9 @@ export const SETTINGS = {
     secret: true,
   }),
   CASK_ENCRYPT_ALL: v.flag({
-    default: "false",
-    example: "true",
-    desc: "Refuses uploads of blobs by hash, which can't be encrypted",
+    shown: "refuses blobs beside a master key",
+    example: "false",
+    desc: "`false` allows blobs by hash beside a master key, as plaintext. `true` on any node refuses them on all",
   }),
   CASK_MINIO_COMPAT: v.flagOrHint({
     default: "auto",

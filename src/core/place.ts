@@ -1,5 +1,6 @@
 /** What an operator names to erase it: a blob, one object key, or all keys under a prefix. */
 
+import { hash } from "node:crypto";
 import { checkBucket } from "./bucket-name.ts";
 import { CaskError } from "./errors.ts";
 import { exportedKeyIn, type Key } from "./key.ts";
@@ -34,6 +35,11 @@ export function blobHashIn(text: string): Key | null {
 
 export function formatPlace(place: Place): string {
   return "blob" in place ? place.blob : `${place.bucket}/${place.name}`;
+}
+
+/** Identifies the result of `formatPlace` to those who know it, and shows nobody else an object key. */
+export function digestOfPlace(formatted: string): string {
+  return hash("sha256", formatted).slice(0, 16);
 }
 
 export function isPrefix({ name }: ObjectPlace): boolean {

@@ -1,5 +1,6 @@
 import type { BlobTotals } from "../../dht/blobs/counter.ts";
 import type { ReportedNotice } from "../../dht/peer/overview-protocol.ts";
+import type { Remains } from "../../model/metadata/store/versions/erasure.ts";
 import type { PurgeStatus } from "../../model/objects/gc/erasure.ts";
 import type { ContinuousBackupStatus } from "./continuous-backup.ts";
 
@@ -24,6 +25,7 @@ export interface NodeStatus {
   };
   readonly last_backup?: { readonly age_seconds: number; readonly encrypted?: boolean | undefined } | null;
   readonly purge?: PurgeStatus;
+  readonly unerased?: readonly (Remains & { readonly node: string })[];
   readonly continuous_backup?: ContinuousBackupStatus | null;
   readonly repair: { readonly drain: { readonly state: string; readonly text: string } };
 }

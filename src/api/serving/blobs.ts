@@ -15,10 +15,11 @@ export async function store(
   res: ServerResponse,
   named?: Key,
 ): Promise<PutResult> {
-  if (context.objects.keySelector.clusterEncryptsAll) {
+  if (context.objects.keySelector.refusesBlobs) {
     throw new CaskError(
       "BAD_REQUEST",
-      "a blob stored by hash can't be encrypted (CASK_ENCRYPT_ALL): store it in a bucket",
+      "this cluster has a master key, but a blob stored by hash can't be encrypted. Store it in a bucket, " +
+        "or allow blobs as plaintext with CASK_ENCRYPT_ALL=false on all nodes",
     );
   }
   const upload = await uploadOf(req, context, named);

@@ -275,7 +275,7 @@ export interface StatusContext extends BaseContext {
   readonly antiEntropy: Pick<AntiEntropy, "status" | "drain" | "progress" | "compareNow" | "audit" | "auditObstacle">;
   readonly gaps: ReplicaGaps;
   readonly twins: Pick<Twins, "openCount">;
-  readonly erasure: Pick<Erasure, "status">;
+  readonly erasure: Pick<Erasure, "status" | "remains">;
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
   readonly lostBlobs: Pick<LostBlobs, "counts" | "search" | "report" | "noteWitnessed">;

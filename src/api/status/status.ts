@@ -14,6 +14,7 @@ export function statusJson(context: StatusContext) {
   const refusedReloads = context.refusedReloads();
   const certificate = certificateStatus(context);
   const purge = context.erasure.status();
+  const unerased = context.erasure.remains();
   return {
     node: {
       uuid: cluster.uuid,
@@ -48,6 +49,7 @@ export function statusJson(context: StatusContext) {
     })),
     names: context.objects.status(),
     ...(purge && { purge }),
+    ...(unerased.length > 0 && { unerased }),
     last_backup: context.objects.backups.last(),
     scheduled_backups: context.objects.backups.schedules.list(),
     continuous_backup: context.backupStatus(),

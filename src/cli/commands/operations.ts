@@ -183,16 +183,6 @@ export async function drain(cask: Cask, terminal: Terminal, { wait, cancel }: Dr
 }
 
 /** Frees the space of deleted objects. */
-export async function purge(cask: Cask, terminal: Terminal): Promise<void> {
-  const result = await cask.requests.json<{ nodes: number }>(`${pathTo("buckets")}?deleted`, { method: "DELETE" });
-  const nodes = formatCount(result.nodes, "node");
-  await terminal.result(
-    result,
-    `the data of deleted objects is being removed on ${nodes}, and on others when they are back`,
-  );
-  terminal.note("backups keep what they have saved of these objects, until their snapshots are pruned");
-}
-
 export async function removeNode(cask: Cask, terminal: Terminal, uuid: string): Promise<void> {
   type Result = { uuid: string; told: unknown[]; not_told: { base_url: string }[] };
   const result = await post<Result>(cask, pathTo("forget"), { uuid });

@@ -15,8 +15,8 @@ import { getFolder, makeBuckets, put, removeFolder, undeleteFolder } from "./fol
 import { groupCommands } from "./help.ts";
 import { listVersions, resolvePointInTime, rollBack } from "./history.ts";
 import { addKeyCommands } from "./keys.ts";
-import { drain, purge, removeNode, showStatus, waitForRecovery } from "./operations.ts";
-import { purgePlace } from "./purge.ts";
+import { drain, removeNode, showStatus, waitForRecovery } from "./operations.ts";
+import { purge } from "./purge.ts";
 import { retire } from "./retire.ts";
 import { share } from "./share.ts";
 import { start } from "./start.ts";
@@ -237,14 +237,10 @@ function addOperations(cask: Command, { terminal, client, admin }: CommandContex
     });
   cask
     .command("purge [place]")
-    .description("erase all deleted objects from every drive, or only a hash, <bucket>/<key> or <prefix>/ (admin)")
-    .option("-y, --yes", "do not ask before erasing a place")
-    .action(async (place, options) => {
-      if (place !== undefined) return purgePlace(admin(), terminal(), place, options);
-      // In a script, an unset variable must not turn the purge of one place into that of all buckets.
-      if (options.yes) throw new CaskError("BAD_REQUEST", "nothing was purged, because --yes needs a place");
-      return purge(admin(), terminal());
-    });
+    .description("erase what was deleted from every drive: a hash, <bucket>/<key>, <prefix>/, or all buckets (admin)")
+    .option("--all", "erase the deleted and overwritten objects of all buckets")
+    .option("-y, --yes", "do not ask")
+    .action((place, options) => purge(admin(), terminal(), place, options));
   cask
     .command("remove <uuid>")
     .description("remove a node that will never return; a prefix of its UUID is enough (admin)")

@@ -1,4 +1,4 @@
-/** `cask purge PLACE`. */
+/** `cask purge`. */
 
 import type { PlaceContents, PurgeAnswer } from "../../api/schemas/purge.ts";
 import { pathTo } from "../../api/schemas/routes.ts";
@@ -7,7 +7,7 @@ import type { Cask } from "../../client/cask-on-node.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
-import { formatPlace, hintForEmpty, isPrefix, type Place, parsePlace } from "../../core/place.ts";
+import { digestOfPlace, formatPlace, hintForEmpty, isPrefix, type Place, parsePlace } from "../../core/place.ts";
 import { quoted } from "../../core/printable.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -19,20 +19,70 @@ const WAIT_MAX_MS = 60_000;
 const LATER =
   'Each node finishes while it runs, but one of version 0.10 only after its upgrade. "cask status" shows what remains';
 
-/** Erases what was deleted in one place, and waits for the running nodes. Exits with 1 unless all have finished. */
-export async function purgePlace(cask: Cask, terminal: Terminal, text: string, { yes = false }): Promise<void> {
-  const place = parsePlace(text);
-  const question = `Erase ${describeScope(place)} from every drive? That can't be undone.`;
-  if (!yes && !(await terminal.confirm(question))) throw new CaskError("BAD_REQUEST", "nothing was purged");
-  const answer = await requestPurge(cask, place);
-  const unfinished = await waitForErasure(cask, terminal);
+type Unerased = NonNullable<NodeStatus["unerased"]>[number];
+
+/** What the nodes have reported after a purge. */
+interface Progress {
+  /** Says where it goes on, or is null if all nodes have finished. */
+  readonly unfinished: string | null;
+  readonly unerased: readonly Unerased[];
+}
+
+export async function purge(cask: Cask, terminal: Terminal, place: string | undefined, { all = false, yes = false }) {
+  if (place !== undefined && all)
+    throw new CaskError("BAD_REQUEST", "nothing was purged: give a place or --all, not both");
+  if (place !== undefined) return purgePlace(cask, terminal, parsePlace(place), yes);
+  // In a script, an unset variable must not turn the purge of one place into that of all buckets.
+  if (!(all && yes) && (yes || !process.stdin.isTTY)) {
+    throw new CaskError("BAD_REQUEST", "nothing was purged: name a place, or purge all buckets with --all --yes");
+  }
+  if (!yes) await confirm(terminal, "the deleted and overwritten objects of ALL buckets");
+  return purgeAll(cask, terminal);
+}
+
+async function confirm(terminal: Terminal, what: string): Promise<void> {
+  if (await terminal.confirm(`Erase ${what} from every drive? That can't be undone.`)) return;
+  throw new CaskError("BAD_REQUEST", "nothing was purged");
+}
+
+/** It mostly serves to free space, so it fails only for data that no node is going to erase. */
+async function purgeAll(cask: Cask, terminal: Terminal): Promise<void> {
+  const answer = await cask.requests.json<PurgeAnswer>(`${pathTo("buckets")}?deleted`, { method: "DELETE" });
+  const { unfinished, unerased } = await waitForErasure(cask, terminal);
+  const finished = unfinished === null && unerased.length === 0;
+  const what = "the deleted and overwritten objects of all buckets";
   const lines = [
-    ...describeOutcome(place, answer, unfinished === null),
-    ...(unfinished === null ? [] : [`${unfinished}. ${LATER}`]),
+    finished ? `erased ${what} from every drive` : `purged ${what}`,
+    ...describeRest(unfinished, unerased),
   ];
-  await terminal.result({ place: formatPlace(place), ...answer, finished: unfinished === null }, lines);
+  await terminal.result({ ...answer, finished, unerased: unerased.map(withoutPlaces) }, lines);
+  terminal.note("backups keep what they have saved of these objects, until their snapshots are pruned");
+  if (unerased.length > 0) process.exitCode = 1;
+}
+
+/** Erases what was deleted in one place, and waits for the running nodes. Exits with 1 if any of its past remains. */
+async function purgePlace(cask: Cask, terminal: Terminal, place: Place, yes: boolean): Promise<void> {
+  if (!yes) await confirm(terminal, describeScope(place));
+  const answer = await requestPurge(cask, place);
+  const { unfinished, unerased: ofAllPlaces } = await waitForErasure(cask, terminal);
+  const unerased = ofAllPlaces.filter(({ places }) => places?.includes(digestOfPlace(formatPlace(place))) ?? true);
+  const finished = unfinished === null && unerased.length === 0;
+  const lines = [...describeOutcome(place, answer, finished), ...describeRest(unfinished, unerased)];
+  await terminal.result(
+    { place: formatPlace(place), ...answer, finished, unerased: unerased.map(withoutPlaces) },
+    lines,
+  );
   terminal.note(adviseOnBackups(place, answer));
-  if (unfinished !== null) process.exitCode = 1;
+  if (!finished || (answer.versions?.noncurrent ?? 0) > 0) process.exitCode = 1;
+}
+
+function withoutPlaces({ node, why }: Unerased): Unerased {
+  return { node, why };
+}
+
+function describeRest(unfinished: string | null, unerased: readonly Unerased[]): string[] {
+  const lines = unerased.map(({ node, why }) => `NOT erased on ${node}: ${why}. Then purge again`);
+  return unfinished === null ? lines : [...lines, `${unfinished}. ${LATER}`];
 }
 
 /** Unlike a purge, an erasure from the backup does not spare what the cluster still has. */
@@ -99,8 +149,8 @@ function countOf(versions: PlaceContents, state: "deleted" | "current" | "noncur
   return `${versions.incomplete ? "at least " : ""}${formatCount(versions[state], noun)}`;
 }
 
-/** Resolves with null once all nodes have finished. If waiting does not help or takes long, says where data remains. */
-async function waitForErasure(cask: Cask, terminal: Terminal): Promise<string | null> {
+/** Resolves once all nodes have finished, or if waiting does not help or takes long. */
+async function waitForErasure(cask: Cask, terminal: Terminal): Promise<Progress> {
   const clock = new SystemClock();
   const begunMs = clock.nowMs();
   let hasNoted = false;
@@ -111,10 +161,10 @@ async function waitForErasure(cask: Cask, terminal: Terminal): Promise<string | 
     try {
       status = await cask.requests.json<NodeStatus>(pathTo("status"));
     } catch (error) {
-      return `it is unknown whether all nodes have erased it: ${messageOf(error)}`;
+      return { unfinished: `it is unknown whether all nodes have erased it: ${messageOf(error)}`, unerased: [] };
     }
-    const { node, members, purge } = status;
-    if (!purge) return null;
+    const { node, members, purge, unerased = [] } = status;
+    if (!purge) return { unfinished: null, unerased };
     const unfinished = [...(purge.finished_here ? [] : [node.base_url]), ...purge.other_nodes];
     const down = members.filter(({ state }) => state !== "alive").map(({ base_url }) => base_url);
     // The data of a recent multipart upload stays on all nodes until the missing one knows of its deletion.
@@ -123,7 +173,7 @@ async function waitForErasure(cask: Cask, terminal: Terminal): Promise<string | 
     const waitedMs = clock.nowMs() - begunMs;
     if (unfinished.every((url) => down.includes(url)) || needsOperator || waitedMs >= WAIT_MAX_MS) {
       const nodes = unfinished.map((url) => (down.includes(url) ? `${url} (down)` : url));
-      return `NOT erased yet on ${nodes.join(", ")}`;
+      return { unfinished: `NOT erased yet on ${nodes.join(", ")}`, unerased };
     }
     if (!hasNoted && waitedMs >= NOTE_AFTER_MS) {
       terminal.note(`waiting for ${unfinished.join(", ")}. The purge goes on if you interrupt this command`);

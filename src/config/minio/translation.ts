@@ -147,7 +147,8 @@ function acceptsAuthorizedParty({ env, minio }: TranslationInput): string | unde
 
 function encryptsAll({ minio }: TranslationInput): string | undefined {
   if (!minio.get("MINIO_KMS_AUTO_ENCRYPTION")) return undefined;
-  return minio.isOff("MINIO_KMS_AUTO_ENCRYPTION") ? "false" : "true";
+  // To switch that off is no consent to blobs in plaintext.
+  return minio.isOff("MINIO_KMS_AUTO_ENCRYPTION") ? undefined : "true";
 }
 
 /**

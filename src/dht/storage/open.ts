@@ -1,6 +1,7 @@
 import type { Clock } from "../../core/async/clock.ts";
 import type { RateLimit } from "../../core/async/rate-limit.ts";
 import type { CaskError } from "../../core/errors.ts";
+import type { Key } from "../../core/key.ts";
 import type { Random } from "../../core/random.ts";
 import type { Backend } from "./backend.ts";
 import { DiskBackend } from "./disk/disk-backend.ts";
@@ -47,6 +48,8 @@ export interface OpenedBackend {
     DiskBackend,
     "hasLost" | "noteLoss" | "compact" | "beginErasure" | "unerasedCount" | "known" | "hasSuspects" | "inspect"
   > | null;
+  /** Erases the versions that a bucket keeps of the chosen blobs. Resolves with the reason if any may remain. */
+  readonly eraseVersions?: (isChosen: (key: Key) => boolean) => Promise<string | null>;
   /** Frees some space on a full disk. Returns false if no more than `keptBytes` of ballast are left. */
   readonly releaseBallast?: (keptBytes: number) => Promise<boolean>;
 }
@@ -74,7 +77,12 @@ export async function openBackend(config: BackendSettings, options: OpenBackendO
       const uuid = await options.uuid(() => assertNewInBucket(config, options));
       const place = s3PlaceOf(config, uuid);
       const backend = await S3Backend.open({ ...options, stateDir: config.CASK_STATE_DIR, place, uuid });
-      return { backend, s3Figures: () => backend.figures(), segments: null };
+      return {
+        backend,
+        s3Figures: () => backend.figures(),
+        segments: null,
+        eraseVersions: (isChosen) => backend.eraseVersions(isChosen),
+      };
     }
   }
 }

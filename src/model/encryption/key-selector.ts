@@ -32,7 +32,7 @@ export interface KeySelectorOptions
   extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock" | "random"> {
   readonly buckets: { encrypts(bucket: string): boolean };
   readonly keyring: Keyring;
-  /** Whether blobs by hash are refused, which can't be encrypted (CASK_ENCRYPT_ALL). */
+  /** CASK_ENCRYPT_ALL, or undefined if the operator has not set it. */
   readonly encryptsAll?: boolean | undefined;
 }
 
@@ -74,6 +74,11 @@ export class KeySelector {
     if (!keyring.isEmpty || this.clusterEncryptsAll) return true;
     const confirmed = [...this.flags()].map((name) => name.slice(KEY_ROWS.length));
     return confirmed.some((id) => id !== CUSTOMER_KEY && keyring.stateOf(id) === "missing");
+  }
+
+  /** Blobs by hash can't be encrypted, so beside a master key they need the operator's consent. */
+  get refusesBlobs(): boolean {
+    return this.clusterEncryptsAll || (this.options.encryptsAll !== false && this.encryptsObjects);
   }
 
   isRequired(bucket: string): boolean {

@@ -33,6 +33,8 @@ export interface Machine {
   readonly address?: MachineAddress | undefined;
   /** The other drives, if `cask server` runs several. */
   readonly siblingDrives?: SiblingDrives | undefined;
+  /** The MinIO volume that the node has taken over. */
+  readonly minioVolume?: string | undefined;
   /** How to start the other nodes again, if `cask start` has started this one. */
   readonly startCommands?: StartCommands | undefined;
 }

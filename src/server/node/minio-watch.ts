@@ -12,6 +12,10 @@ export interface FinishedTakeover {
   readonly state: TakeoverState;
 }
 
+export function volumeOf({ stateFolder, state }: FinishedTakeover): string {
+  return path.resolve(stateFolder, state.volume ?? "..");
+}
+
 /**
  * Notices a MinIO that runs on a volume after its takeover. Its clients get acknowledgments for writes that cask lacks.
  */
@@ -20,14 +24,11 @@ export class MinioWatch {
   touchedVolume: string | null = null;
   readonly worker: Worker;
 
-  constructor(
-    { stateFolder, state }: FinishedTakeover,
-    { clock, log, random }: Services & { readonly random: Random },
-  ) {
-    const volume = path.resolve(stateFolder, state.volume ?? "..");
+  constructor(takeover: FinishedTakeover, { clock, log, random }: Services & { readonly random: Random }) {
+    const volume = volumeOf(takeover);
     const step = async () => {
       const activity = await activityOf(volume);
-      const isTouched = activity !== state.activity && activity !== NO_ACTIVITY;
+      const isTouched = activity !== takeover.state.activity && activity !== NO_ACTIVITY;
       if (isTouched && this.touchedVolume === null) log.error({}, minioRanNotice(volume).text);
       this.touchedVolume = isTouched ? volume : null;
       return "idle" as const;

@@ -44,7 +44,7 @@ import { buildEvents } from "./events.ts";
 import { addGauges } from "./gauges.ts";
 import { buildLossSearches } from "./loss-searches.ts";
 import { thisMachine } from "./machine.ts";
-import { type FinishedTakeover, MinioWatch } from "./minio-watch.ts";
+import { type FinishedTakeover, MinioWatch, volumeOf } from "./minio-watch.ts";
 import { openMetadataStore } from "./objects.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
 import { protectFolders } from "./protect-folders.ts";
@@ -106,7 +106,8 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
         `${folder} has an unfinished copy of a MinIO volume: finish it with "cask server"`,
       );
   }
-  return withParts(dependencies, async (parts) => {
+  const machine = { ...(dependencies.machine ?? thisMachine), minioVolume: finished && volumeOf(finished) };
+  return withParts({ ...dependencies, machine }, async (parts) => {
     // `cask server` always has access keys, and its folders keep their group, because a container's user may change.
     if (!parts.machine.drive) await protectFolders(parts.config, parts.log);
     parts.objectLayer.objects.buckets.minioOrigin.isOnDrive = finished !== undefined;

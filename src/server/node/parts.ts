@@ -143,6 +143,8 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   const orphans = new Orphans({ ...services, sidecars, backend, rate, foreground });
   const erasure = new Erasure({
     ...opened,
+    fates: replicas.fates,
+    minioVolume: machine.minioVolume,
     metastore,
     replicator,
     view,

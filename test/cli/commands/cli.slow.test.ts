@@ -62,7 +62,9 @@ test("prints a link that reads a file without an access key, and says when it ex
     expect((Date.parse(error.trim().replace("valid until ", "")) - Date.now()) / 86_400_000).toBeCloseTo(2, 1);
     const errorOf = async (CASK_TOKEN: string, ...args: string[]) =>
       (await cask(args, { env: { ...env, CASK_TOKEN } })).error;
-    expect(await Promise.all([errorOf("", "ls", "docs"), errorOf("wrong", "ls"), errorOf("", "purge")])).toEqual([
+    expect(
+      await Promise.all([errorOf("", "ls", "docs"), errorOf("wrong", "ls"), errorOf("", "purge", "--all", "--yes")]),
+    ).toEqual([
       "cask: CASK_TOKEN is not set: set it to the secret of an access key with the right to read in docs\n",
       expect.stringContaining("the secret in CASK_TOKEN or --token matches no valid access key"),
       expect.stringMatching(/CASK_CLUSTER_SECRET.*CASK_TOKEN is not set/),
@@ -146,10 +148,10 @@ test("shows the cluster, and drains it only with the secret", async () => {
 test("frees the space of deleted files only with the secret", async () => {
   await cask(["put", "a.txt", "purged/"]);
   await cask(["rm", "purged/a.txt"]);
-  expect(await cask(["purge"])).toMatchObject({ code: 1, error: expect.stringContaining("secret") });
-  const { code, out } = await cask(["purge"], { env: { CASK_CLUSTER_SECRET: SECRET } });
+  expect(await cask(["purge", "--all", "--yes"])).toMatchObject({ code: 1, error: expect.stringContaining("secret") });
+  const { code, out } = await cask(["purge", "--all", "--yes"], { env: { CASK_CLUSTER_SECRET: SECRET } });
   expect(code).toBe(0);
-  expect(out).toEqual(expect.stringContaining("1 node"));
+  expect(out).toEqual(expect.stringContaining("from every drive"));
 });
 
 test("checks settings", async () => {

@@ -55,10 +55,12 @@ test("no command takes 40 hexadecimal digits without sha1: for a hash", async ()
   expect((await fetch(`${url}/file/${key}/`, { method: "HEAD", headers })).status).toBe(200);
 });
 
-test("cask purge refuses --yes without a place", async () => {
+test("cask purge erases all buckets for a script only with --all --yes", async () => {
   await put("docs/draft", "deleted by mistake");
   await cask("rm", "docs/draft");
-  await expect(cask("purge", "--yes")).rejects.toThrow("--yes needs a place");
+  for (const flags of [[], ["--yes"], ["--all"]])
+    await expect(cask("purge", ...flags)).rejects.toThrow("with --all --yes");
+  await expect(cask("purge", "docs/", "--all", "--yes")).rejects.toThrow("not both");
   await cask("undelete", "docs/draft");
 });
 

@@ -1,4 +1,4 @@
-import { drain, purge, removeNode, showStatus, waitForRecovery } from "../../../src/cli/commands/operations.ts";
+import { drain, removeNode, showStatus, waitForRecovery } from "../../../src/cli/commands/operations.ts";
 import type { Lines } from "../../../src/cli/commands/output.ts";
 import { type Terminal, table } from "../../../src/cli/commands/terminal.ts";
 import type { Cask } from "../../../src/client/cask-on-node.ts";
@@ -203,7 +203,6 @@ test("a command fails if its result can't be written", async () => {
   });
   await expect(showStatus(cask, terminal)).rejects.toThrow("note: a: slow");
   await expect(drain(cask, terminal, {})).rejects.toThrow("draining");
-  await expect(purge(cask, terminal)).rejects.toThrow("on 1 node");
   await expect(removeNode(cask, terminal, "b")).rejects.toThrow("on 0 nodes");
 });
 

@@ -110,7 +110,7 @@ check(
     const { VersionId } = await cask.s3.headObject({ Bucket: "history", Key: "deleted" });
     await inCask.send(`DELETE /history/deleted?versionId=${VersionId}`);
     await eventually(async () => {
-      await cask.cask("purge");
+      await cask.cask("purge", "--all", "--yes");
       expect((await importPartly(minio, cask)).output).toContain("could undo their deletions");
     }, 120_000);
     expect(await keysIn("history")).toEqual([]);

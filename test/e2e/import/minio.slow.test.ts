@@ -162,7 +162,7 @@ check("undoes nothing that clients did in cask, even after their deletions are p
   expect(await record(cask)).toEqual(switched);
 
   await eventually(async () => {
-    await cask.cask("purge");
+    await cask.cask("purge", "--all", "--yes");
     expect((await importPartly(minio, cask, "--delete")).output).toContain("the bucket history: clients have changed");
   }, 120_000);
   expect(await record(cask)).toEqual(switched);

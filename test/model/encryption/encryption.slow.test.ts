@@ -212,7 +212,7 @@ test("an upload that began before the first master key takes no plain part", asy
   await expectHidden();
 });
 
-test("CASK_ENCRYPT_ALL binds the cache and blobs until it is removed, and limits count the plaintext", async () => {
+test("CASK_ENCRYPT_ALL binds the cache and blobs until it is false, and limits count the plaintext", async () => {
   await start(OLD, { CASK_ENCRYPT_ALL: "true", CASK_MAX_UPLOAD_SIZE: String(Body.length) });
   const path = `/cache/cas/${Buffer.from(blake3(new TextEncoder().encode(Body))).toString("hex")}`;
   expect((await http("PUT", path, Body)).status).toBeLessThan(300);
@@ -221,6 +221,8 @@ test("CASK_ENCRYPT_ALL binds the cache and blobs until it is removed, and limits
   expect((await putBlob()).text).toContain("CASK_ENCRYPT_ALL");
   await expectHidden();
   await start(OLD);
+  expect((await putBlob()).text).toContain("CASK_ENCRYPT_ALL=false");
+  await start(OLD, { CASK_ENCRYPT_ALL: "false" });
   await until("blobs are accepted", async () => (await putBlob()).status < 300);
 });
 
@@ -242,7 +244,7 @@ test("`cask encrypt` changes nothing that clients see, and frees the old key", a
   expect(await cask("status")).toContain(
     `${NEW_ID}: for new objects, needed by 3 versions\nencryption key ${OLD_ID}: needed by 2 versions`,
   );
-  await cask("purge");
+  await cask("purge", "--all", "--yes");
   await until("the key is free", async () => (await cask("status")).includes(`${OLD_ID}: needed by no object`));
   await start(NEW);
   expect(await seen()).toEqual(before);
@@ -251,7 +253,7 @@ test("`cask encrypt` changes nothing that clients see, and frees the old key", a
 });
 
 async function purge() {
-  await cask("purge");
+  await cask("purge", "--all", "--yes");
   await until("the purge is finished", async () => !JSON.parse((await http("GET", "/status/")).text).purge);
 }
 
@@ -328,7 +330,7 @@ test("a node asks for a key that deleted objects need, but not for one that only
 
   jest.spyOn(GarbageCollector.prototype, "step").mockResolvedValue("idle");
   await start(`${NEW},${OLD}`);
-  await cask("purge");
+  await cask("purge", "--all", "--yes");
   expect(await cask("status")).toContain(`${OLD_ID}: needed by 2 versions`);
   await start(NEW);
   expect(await cask("status")).not.toContain(OLD_ID);

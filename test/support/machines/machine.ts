@@ -157,10 +157,13 @@ export class Machine {
   }
 
   /** A request to cask's own API: a POST if there is a form. Rejects unless it succeeds. */
-  async api<T>(path: string, { form, drive }: { form?: object; drive?: number } = {}): Promise<T> {
+  async api<T>(
+    path: string,
+    { form, drive, method = "GET" }: { form?: object; drive?: number; method?: string } = {},
+  ): Promise<T> {
     const json = "application/json";
     const headers = { authorization: `Bearer ${ROOT.secret}`, accept: json, "content-type": json };
-    const toSend = form ? { method: "POST", body: JSON.stringify(form) } : { method: "GET" };
+    const toSend = form ? { method: "POST", body: JSON.stringify(form) } : { method };
     const { status, body } = await send(this.url(drive), { ...toSend, path, headers });
     if (status < 200 || status >= 300) throw new Error(`${this.url(drive)}${path}: ${status} ${body}`);
     return JSON.parse(body) as T;

@@ -76,7 +76,7 @@ class Workload {
     const store = async () => this.blobs.add((await nodes.cask.store(Body)).key);
     const rare = [
       ban,
-      () => nodes.run("purge"),
+      () => nodes.run("purge --all --yes"),
       () => nodes.run(`encrypt ${object.Bucket}`),
       () =>
         fetch(`${nodes.urls[0]}/files/${object.Bucket}/${object.Key}?undelete`, {
@@ -133,7 +133,12 @@ async function settledRows(query: RunQuery, workload: Workload) {
 }
 
 async function checkSeed(seed: number, roundCount: number, url: string, query: RunQuery): Promise<void> {
-  const settings = { CASK_INDEX: url, CASK_REPLICATION: "2", CASK_ENCRYPTION_KEYS: MASTER_KEY };
+  const settings = {
+    CASK_INDEX: url,
+    CASK_REPLICATION: "2",
+    CASK_ENCRYPTION_KEYS: MASTER_KEY,
+    CASK_ENCRYPT_ALL: "false",
+  };
   nodes = await DiskNodes.start(await folders.make(), 2, settings);
   const workload = new Workload(seed);
   await workload.prepare();

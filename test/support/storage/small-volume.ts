@@ -111,8 +111,8 @@ export class SmallVolume {
       if (status !== 204) throw new Error(`DELETE ${number}: ${status} ${body}`);
       this.acknowledged.delete(number);
     });
-    const { code, output } = await machine.cask("purge");
-    if (code !== 0) throw new Error(`cask purge: ${output}`);
+    // The command would wait for the end of the purge, which the kill must meet.
+    await machine.api("/files/?deleted", { method: "DELETE" });
     await new Promise((resolve) => setTimeout(resolve, killAfterMs));
     await this.restart();
     await untilSolved(async () => {

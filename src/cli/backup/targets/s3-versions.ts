@@ -1,17 +1,12 @@
 import type { Readable } from "node:stream";
-import {
-  DeleteObjectCommand,
-  GetObjectCommand,
-  HeadObjectCommand,
-  ListObjectVersionsCommand,
-} from "@aws-sdk/client-s3";
+import { GetObjectCommand, HeadObjectCommand } from "@aws-sdk/client-s3";
 import { CaskError, messageOf } from "../../../core/errors.ts";
 import type { S3Connection } from "../../../dht/storage/s3/client.ts";
-import { BadAnswer, hasStatus, isRefusal } from "../../../dht/storage/s3/errors.ts";
+import { hasStatus, isRefusal } from "../../../dht/storage/s3/errors.ts";
+import { deleteVersion, noncurrentVersions } from "../../../dht/storage/s3/versions.ts";
 import type { FormerVersion, FormerVersions } from "./target.ts";
 
 const FORBIDDEN = 403;
-const NOT_IMPLEMENTED = 501;
 
 export interface S3VersionsOptions {
   readonly connection: S3Connection;
@@ -19,11 +14,6 @@ export interface S3VersionsOptions {
   readonly chunksOf: (body: Readable) => AsyncIterable<Uint8Array>;
   /** Turns an error of the SDK into that of the target. */
   readonly failed: (error: unknown) => CaskError;
-}
-
-interface PageStart {
-  readonly KeyMarker?: string | undefined;
-  readonly VersionIdMarker?: string | undefined;
 }
 
 /** The noncurrent versions in a bucket with versioning. */
@@ -35,35 +25,14 @@ export class S3Versions implements FormerVersions {
   }
 
   async *list(folder: string): AsyncGenerator<FormerVersion> {
-    const { prefix } = this.options;
+    const { connection, prefix } = this.options;
     try {
-      for (let start: PageStart | null = {}; start !== null;) {
-        const { versions, next } = await this.page(prefix + folder, start);
-        for (const { Key: name = "", VersionId: id, IsLatest: isLatest } of versions) {
-          if (isLatest === false && id !== undefined) yield { path: name.slice(prefix.length), id };
-        }
-        start = next;
+      for await (const { name, id } of noncurrentVersions(connection, prefix + folder)) {
+        yield { path: name.slice(prefix.length), id };
       }
     } catch (error) {
-      if (hasStatus(error, NOT_IMPLEMENTED)) return; // a server without versioning
       throw this.explained(error);
     }
-  }
-
-  private page(prefix: string, start: PageStart) {
-    const { connection } = this.options;
-    const command = new ListObjectVersionsCommand({ Bucket: connection.bucket, Prefix: prefix, ...start });
-    return connection.send({ kind: "list" }, async (client, abortSignal) => {
-      const answer = await client.send(command, { abortSignal });
-      const { Versions: versions = [], IsTruncated: hasMore } = answer;
-      const next: PageStart = { KeyMarker: answer.NextKeyMarker, VersionIdMarker: answer.NextVersionIdMarker };
-      const advances =
-        next.KeyMarker && (next.KeyMarker !== start.KeyMarker || next.VersionIdMarker !== start.VersionIdMarker);
-      if (hasMore === undefined || (hasMore && !advances)) {
-        throw new BadAnswer(`a page of the versions in ${prefix} is incomplete`);
-      }
-      return { versions, next: hasMore ? next : null };
-    });
   }
 
   async get(version: FormerVersion): Promise<AsyncIterable<Uint8Array> | null> {
@@ -81,10 +50,9 @@ export class S3Versions implements FormerVersions {
   }
 
   async delete(version: FormerVersion): Promise<string | null> {
-    const { connection, failed } = this.options;
-    const command = new DeleteObjectCommand(this.addressOf(version));
+    const { connection, prefix, failed } = this.options;
     try {
-      await connection.send({ kind: "delete" }, (client, abortSignal) => client.send(command, { abortSignal }));
+      await deleteVersion(connection, { name: prefix + version.path, id: version.id });
       return null;
     } catch (error) {
       if (!isRefusal(error)) throw failed(error);

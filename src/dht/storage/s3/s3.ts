@@ -38,6 +38,7 @@ import { S3Owner } from "./prefix-lease.ts";
 import { S3Quarantine } from "./quarantine.ts";
 import { S3Uploads, type UploadSource } from "./upload.ts";
 import { type S3Figures, S3Traffic } from "./usage.ts";
+import { eraseVersions } from "./versions.ts";
 
 export interface S3BackendOptions {
   readonly place: S3Location;
@@ -145,6 +146,11 @@ export class S3Backend implements Backend {
 
   async deleteQuarantined(isChosen: (key: Key) => boolean): Promise<void> {
     return this.track("deleting from the quarantine", () => this.parts.quarantine.delete(isChosen));
+  }
+
+  /** See `eraseVersions`. */
+  async eraseVersions(isChosen: (key: Key) => boolean): Promise<string | null> {
+    return this.track("erasing old versions", () => eraseVersions(this.parts, isChosen));
   }
 
   async quarantinedCount(): Promise<number> {

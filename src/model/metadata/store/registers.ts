@@ -4,7 +4,7 @@ import { hash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { SYSTEM_BUCKET } from "../object-version.ts";
 import { isIntact } from "./format/checksum.ts";
-import { decodeHistory, encodeRegister } from "./format/codec.ts";
+import { decodeDetails, decodeHistory, encodeRegister } from "./format/codec.ts";
 import { publishedDetails } from "./format/details-updates.ts";
 import { LIVE } from "./format/stored-row.ts";
 import { mergedTimeOf } from "./merge-rule.ts";
@@ -41,6 +41,13 @@ export function reset(db: SqliteFile, name: string, value: number): void {
 export function setNote(db: SqliteFile, name: string, note: unknown): void {
   const text = JSON.stringify(note);
   store(db, name, crc32(text), 1, { note: text });
+}
+
+/** Returns undefined if nobody has set it, and null if its row is damaged. */
+export function noteIn<Note>(db: SqliteFile, name: string): Note | null | undefined {
+  const row = rowOf(db, idOf(name));
+  if (!row) return undefined;
+  return isIntact(row) ? JSON.parse(decodeDetails(row.details).metadata?.["note"] ?? "null") : null;
 }
 
 /**

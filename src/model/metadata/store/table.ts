@@ -69,7 +69,7 @@ const QUERIES = {
   ...pick(space, "endedTotals", "endOfOldest", "mayFree"),
   ...pick(sizes, "sizeRows", "bucketsWithEnded"),
   ...pick(recordRows, "recordEntries", "recordPageEnd", "verifyRecords"),
-  ...pick(erasure, "erasureTask", "hasErased", "countUnremoved"),
+  ...pick(erasure, "erasureTask", "hasErased", "remainsOn", "countUnremoved"),
   internalChanges,
   isUntrackedContent,
   hasCollectedBlobs,
@@ -104,6 +104,7 @@ const DESPITE_BACKLOG: ReadonlySet<string> = new Set<keyof typeof QUERIES>([
   "purgeMark",
   "erasureTask",
   "hasErased",
+  "remainsOn",
   // A blob may be refused as soon as its ban has arrived.
   "hasDeletedBlobs",
   "isDeleted",

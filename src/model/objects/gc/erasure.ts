@@ -1,16 +1,25 @@
 import type { StepResult } from "../../../core/async/worker.ts";
 import type { Key } from "../../../core/key.ts";
 import { roomFor } from "../../../core/space-policy.ts";
+import type { BlobFates } from "../../../dht/replica/blob-fates.ts";
 import type { WriteState } from "../../../dht/replica/write-state.ts";
 import type { OpenedBackend } from "../../../dht/storage/open.ts";
+import type { Remains } from "../../metadata/store/versions/erasure.ts";
 import type { Uses } from "../services.ts";
 import type { GarbageCollector } from "./garbage-collector.ts";
+import { remainsOfMinio } from "./minio-remains.ts";
 
 const RETRY_MS = 5_000;
 
+const OF_GO_NODE =
+  'a node of Go Cask deletes nothing, and serves its replicas on. Stop it, "cask remove" it, and wipe its storage';
+
 export interface ErasureOptions
   extends Uses<"metastore" | "replicator" | "view">,
-    Pick<OpenedBackend, "backend" | "segments"> {
+    Pick<OpenedBackend, "backend" | "segments" | "eraseVersions"> {
+  readonly fates: Pick<BlobFates, "tombstoneOf">;
+  /** The MinIO volume that this node has taken over, if any. */
+  readonly minioVolume: string | undefined;
   readonly collector: Pick<GarbageCollector, "collectedPurgeMark" | "placeSweep">;
   readonly writes: Pick<WriteState, "look" | "volume">;
   /** Called with a corrupt replica, which keeps its segment until it is quarantined. */
@@ -74,9 +83,27 @@ export class Erasure {
     this.left.needs_restart = database === "large";
     if (database === "busy" || this.left.needs_bytes || segments?.unerasedCount) return { afterMs: RETRY_MS };
     if (database === "large" || this.left.versions > 0) return "idle";
-    await metastore.write("finishErasure", task, replicator.self);
+    await metastore.write("finishErasure", task, replicator.self, await this.eraseElsewhere());
     await replicator.write({ needs: "nothing", quorum: 1 });
     return "idle";
+  }
+
+  /** Returns what remains beside the replicas. It is the operator's to remove, so the node does not wait for that. */
+  private async eraseElsewhere(): Promise<Remains[]> {
+    const { metastore, fates, eraseVersions, minioVolume } = this.options;
+    const inBucket = await eraseVersions?.((key) => metastore.isDeleted(key) || fates.tombstoneOf(key) !== null);
+    const ofMinio = minioVolume === undefined ? null : await remainsOfMinio(minioVolume, metastore);
+    return [...(inBucket ? [{ why: inBucket }] : []), ...(ofMinio ? [ofMinio] : [])];
+  }
+
+  /** What the members could not erase in the last purge that each has finished. */
+  remains(): (Remains & { readonly node: string })[] {
+    const { metastore, view } = this.options;
+    if (metastore.table.purgeMark() === 0) return [];
+    return view().nodes.flatMap(({ uuid, baseUrl, peer }) => {
+      const remains = peer.isGo ? [{ why: OF_GO_NODE }] : metastore.table.remainsOn(uuid);
+      return remains.map((each) => ({ node: baseUrl, ...each }));
+    });
   }
 
   /** A vacuum frees next to nothing, so it must cost neither uploads nor history. */

@@ -149,7 +149,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
         buckets: { endedTotals: jest.fn(), totals: () => [] },
       },
       orphans: { lastCheck: { found: 0 } },
-      erasure: { status: () => undefined },
+      erasure: { status: () => undefined, remains: () => [] },
       lostBlobs: {},
       blobCounter: { totals: async () => null },
       lostFiles: { counts: null },

@@ -107,7 +107,7 @@ test("only the removal of purged data gives a node more to erase", async () => {
 test("the record of a purge goes after the keep period, but not before all members have finished", async () => {
   const { a, b, clock, network, put, remove, purge, collect } = await setUp();
   const finishOn = async ({ metastore, replicator }: ObjectNode) => {
-    await metastore.write("finishErasure", metastore.table.erasureTask() as string, replicator.self);
+    await metastore.write("finishErasure", metastore.table.erasureTask() as string, replicator.self, []);
     await network.round();
   };
   const stateOfRecord = () => a.metastore.records.get(PURGED_PLACES, "docs/env").state;

@@ -7,7 +7,7 @@ import { IS_NOT_MARKER, PARTS } from "../format/predicates.ts";
 import { GONE } from "../format/stored-row.ts";
 import { recall, remember } from "../local-state.ts";
 import { indexOr } from "../optional-indexes.ts";
-import { reset, valueIn } from "../registers.ts";
+import { noteIn, reset, setNote, valueIn } from "../registers.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { lastPurgeMs, purgeMark } from "./horizons.ts";
 import { type EndedEntry, hasPurgedPlaces, isPurgedWithPlace } from "./purged-places.ts";
@@ -19,6 +19,17 @@ const FINISHED = "purge-finished";
 
 /** A register for each node: the `purgeMark` that it has finished. */
 const ERASED = "erased/";
+
+/** A note for each node: its `Remains` after the purge that it has finished last. */
+const REMAINS = "unerased/";
+
+/** Purged data that a node can't erase. */
+export interface Remains {
+  /** Where it is, and what an operator can do. */
+  readonly why: string;
+  /** `digestOfPlace` of the keys and prefixes that have such data. Without it, any purge may have left some. */
+  readonly places?: readonly string[];
+}
 
 /** A database of this size is vacuumed within a few seconds. Writes wait for it. */
 const QUICK_VACUUM_MAX_BYTES = 128 * MIB;
@@ -44,10 +55,16 @@ export function erasureTask(db: SqliteFile): string | null {
   return mark === 0 || task === recall(db, FINISHED) ? null : task;
 }
 
-export function finishErasure(db: SqliteFile, task: string, uuid: string): void {
+export function finishErasure(db: SqliteFile, task: string, uuid: string, remains: readonly Remains[]): void {
   if (task !== erasureTask(db)) return;
   remember(db, FINISHED, task);
+  if (remains.length + remainsOn(db, uuid).length > 0) setNote(db, REMAINS + uuid, remains);
   reset(db, ERASED + uuid, purgeMark(db));
+}
+
+export function remainsOn(db: SqliteFile, uuid: string): readonly Remains[] {
+  const note = noteIn<Remains[]>(db, REMAINS + uuid);
+  return note === null ? [{ why: "its report of what it has erased is damaged" }] : (note ?? []);
 }
 
 /** Whether a node is known to have finished the last purge. */
