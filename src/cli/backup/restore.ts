@@ -76,10 +76,11 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
     const lost = await lists.lost();
     const limit = await chooseLimit(run, { found, lists });
 
+    const known = { metadata, presentBlobs, hasState: () => hasState(options, found) };
+
     // Bans come first, so that no application stores such a blob again while the rest is restored.
-    const banSources = { metadata, presentBlobs, blobsDoubt, hasState: () => hasState(options, found) };
-    const banned = options.place ? 0 : await restoreBans(run, found.lines, banSources);
-    await restoreLines(run, found.lines, { metadata, cluster, presentBlobs, lost, limit });
+    const banned = options.place ? 0 : await restoreBans(run, found.lines, { ...known, blobsDoubt });
+    await restoreLines(run, found.lines, { ...known, cluster, lost, limit });
 
     const { deleted, ...counts } = run.counts;
     const blobCounts = { ...(deleted > 0 && { deleted }), ...(banned > 0 && { banned }) };

@@ -365,10 +365,10 @@ function addRestore(cask: Command, { terminal, admin }: CommandContext, env: Env
     .option("--expired", "also restore objects that would expire at once, as new objects")
     .option(
       "--keys",
-      "also restore missing access keys and policies, in their own cluster even removed ones; only list those that differ or are new",
+      "also restore the access keys and policies that the cluster has lost; only list those that were removed, differ or are new",
     )
     .option("--list <file>", "restore only the blobs with these hashes, one on each line; - reads standard input")
-    .option("--replace", "replace newer objects and settings in the cluster")
+    .option("--replace", "replace newer objects and settings in the cluster, without widening access")
     .option(
       "--rollback-access",
       "make access keys, policies, bucket access and ACLs exactly those of the state; removes newer keys and policies",

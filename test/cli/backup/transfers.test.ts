@@ -184,7 +184,7 @@ describe("a restore", () => {
   ])("sends %i files of %i bytes at a time", async (count, size) => {
     // The snapshot fits into one chunk of zlib, so that all of its lines arrive together.
     const options = setUp({
-      saved: Array(129).fill({ file: { bucket: "a", name: "a", modifiedMs: 1 }, contents: [["", size]] }),
+      saved: Array(129).fill({ file: { bucket: "a", name: "a", modifiedMs: 1 }, id: "a", contents: [["", size]] }),
     });
     expect(await concurrencyOf(options.transfer, () => restore(options))).toBe(count);
   });

@@ -71,7 +71,8 @@ export class BucketRestore {
     const { run } = this;
     const { cluster } = this.states;
     const { replace = false, rollbackAccess } = run.options;
-    const how = { replace, isPartial, onNote: (text: string) => run.note(text), nowMs: run.clock.wallMs() };
+    const onNote = (text: string) => run.note(text);
+    const how = { replace, rollbackAccess, isPartial, onNote, nowMs: run.clock.wallMs() };
     const chosen = cluster.choose(bucket, wanted, how);
     const present = cluster.get(bucket);
     if (!rollbackAccess || isPartial || haveSameAccess(chosen ?? present, wanted)) return chosen;

@@ -3,7 +3,7 @@
  *
  * | The restore covers | The cluster's bucket | It gets |
  * | --- | --- | --- |
- * | the bucket, with `replace` | any | the saved settings: `replaced` |
+ * | the bucket, with `replace` | any | the saved settings, but no more access than it has: `replaced` |
  * | the bucket | is missing or recreated | the saved settings that it lacks: `completed` |
  * | the bucket | is recreated, with conflicting settings | the saved restrictions: `restricted` |
  * | a prefix or an object | is missing or recreated | the saved restrictions: `restricted` |
@@ -11,7 +11,13 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { accessSettingsOf, hasRestrictions, haveSameAccess, strictest } from "../../../model/buckets/restrictions.ts";
+import {
+  type AccessSettings,
+  accessSettingsOf,
+  hasRestrictions,
+  haveSameAccess,
+  strictest,
+} from "../../../model/buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "../../../model/buckets/settings.ts";
 import { withMeaningOf } from "../../../model/iam/policy/minio.ts";
 import { statementsIn } from "../../../model/iam/policy/statement-json.ts";
@@ -25,6 +31,7 @@ export interface PresentBucket extends BucketContent {
 
 export interface SettingsRestoreOptions {
   readonly replace: boolean;
+  readonly rollbackAccess?: boolean | undefined;
   /** Only a prefix or one object is restored. */
   readonly isPartial?: boolean;
   readonly nowMs: number;
@@ -62,7 +69,7 @@ function forWholeBucket(
   return isOriginal(bucket, wanted) ? null : restricted(bucket, wanted);
 }
 
-/** No setting stays that the state lacks, because an intruder may have made it. */
+/** No setting stays that the state lacks, because an intruder may have made it. Only restrictions of access do. */
 function replaced(
   bucket: PresentBucket,
   saved: BucketSettings,
@@ -70,7 +77,8 @@ function replaced(
 ): BucketSettings | null {
   const present = bucket.settings;
   const keep = saved.keep ?? withDefaultPeriod(present.keep, options.nowMs);
-  const safe = withoutDeletions(bucket, { ...saved, ...(keep && { keep }) }, options);
+  const access = options.rollbackAccess ? saved : accessWithoutWidening(bucket, saved);
+  const safe = withoutDeletions(bucket, { ...saved, ...accessSettingsOf(access), ...(keep && { keep }) }, options);
   return areEqual(present, safe) ? null : safe;
 }
 
@@ -80,9 +88,17 @@ function completed(bucket: PresentBucket, saved: BucketSettings, options: Settin
   const merged = { ...saved, ...explicitSettingsOf(present) };
   if (!areEqual(merged, saved))
     options.onNote(`${name} keeps its settings, and gets only the saved ones that it lacks; --replace replaces them`);
-  // The objects of a new bucket must not become public because a former bucket of that name was.
-  const accessLimit = bucket.hasVersions ? present : withGrantsOf(saved, present);
-  return withoutDeletions(bucket, { ...merged, ...strictest(name, saved, accessLimit) }, options);
+  return withoutDeletions(bucket, { ...merged, ...accessOfNewBucket(bucket, saved) }, options);
+}
+
+/** A grant that the original bucket lacks was taken away, and a restriction that the state lacks was added since. */
+function accessWithoutWidening(bucket: PresentBucket, saved: BucketSettings): AccessSettings {
+  return isOriginal(bucket, saved) ? strictest(bucket.name, bucket.settings, saved) : accessOfNewBucket(bucket, saved);
+}
+
+/** The objects of a new bucket must not become public because a former bucket of that name was. */
+function accessOfNewBucket({ name, settings, hasVersions }: PresentBucket, saved: BucketSettings): AccessSettings {
+  return strictest(name, saved, hasVersions ? settings : withGrantsOf(saved, settings));
 }
 
 function restricted({ name, settings: present }: PresentBucket, saved: BucketSettings): BucketSettings | null {

@@ -18,6 +18,8 @@ export interface IamStates {
   readonly saved: SavedAccess;
   readonly cluster: Pick<CurrentSettings, "keys" | "policies">;
   readonly limit: AccessLimit | undefined;
+  /** Whether the cluster has all changes of the state. It has then removed each key and policy that it lacks. */
+  readonly hasState: () => Promise<boolean>;
 }
 
 export class IamRestore {
@@ -28,6 +30,7 @@ export class IamRestore {
   /** The policy names that mean something else in the later state, or of which that is unknown. */
   private readonly revokedPolicies = new Set<string>();
   private readonly revokedKeys = new Set<string>();
+  private hasRemovedMissing = false;
 
   constructor(run: RestoreRun, states: IamStates) {
     this.run = run;
@@ -49,6 +52,9 @@ export class IamRestore {
       if (this.run.options.keys) throw new CaskError("BAD_REQUEST", `nothing was restored, because ${reason}`);
       return this.run.note(`left out the access keys and policies, because ${reason}`);
     }
+    const lacksKey = saved.keys.keys().some((name) => !cluster.keys.has(name));
+    const lacksPolicy = saved.policies.keys().some((name) => !cluster.policies.has(name));
+    this.hasRemovedMissing = (lacksKey || lacksPolicy) && (await this.states.hasState());
     // A stored policy overrides the built-in one of its name, so it matters even to a state that lacks it.
     for (const name of [...cluster.policies.keys(), ...(limit?.access.policies.keys() ?? [])]) {
       if (saved.policies.has(name)) continue;
@@ -82,6 +88,10 @@ export class IamRestore {
     return undefined;
   }
 
+  private noteRemoved(what: string): void {
+    this.run.note(`left out ${what}, because it was removed later; ${ROLLBACK_OPTION} restores it`);
+  }
+
   private noteAdded(what: string, remedy: string): void {
     this.run.note(`${what} is not in the snapshot, and stays; if it must go, ${remedy} removes it`);
   }
@@ -92,6 +102,7 @@ export class IamRestore {
     const { name } = saved;
     const what = `the policy ${name}`;
     const present = cluster.policies.get(name);
+    if (!present && this.hasRemovedMissing) return this.noteRemoved(what);
     const later = limit && (await this.compare(saved, limit.access.policies.get(name)));
     if (later && later !== "same") this.revokedPolicies.add(name);
     if (!present && later === "different") {
@@ -145,6 +156,7 @@ export class IamRestore {
       if (run.options.keys && !isSameKey(saved, present)) run.note(differs);
       return;
     }
+    if (this.hasRemovedMissing) return this.noteRemoved(what);
     const conflict = revocation === undefined ? this.whyConflicting(saved) : undefined;
     if (conflict !== undefined && run.options.keys) {
       run.addProblem(`${what}: left out, because ${conflict}; ${ROLLBACK_OPTION} restores both`);

@@ -48,13 +48,14 @@ export class ObjectAccess {
   aclFor(object: RestoredObject, version: VersionRole): Acl | undefined {
     const { aclLimit, guard } = this.states;
     if (guard.wouldPublish(object)) return "private";
-    if (!this.run.options.rollbackAccess && version.isCurrent && this.inheritsPrivate(object)) return "private";
-    if (!aclLimit) return object.acl;
-    // The cluster may have made it private after the later state was saved.
-    const isPrivateNow =
-      this.present.find(version)?.details.acl === "private" ||
-      (version.isCurrent && this.current?.details.acl === "private");
-    return isPrivateNow ? "private" : stricterAcl(object.acl, aclLimit(version));
+    if (this.run.options.rollbackAccess) return object.acl;
+    // Neither the object that it replaces, nor the data of a version that the cluster has, may get more readers.
+    const existing = [this.present.find(version), version.isCurrent ? this.current : null];
+    const limits = existing.flatMap((each) => (each ? [each.details.acl] : []));
+    if (aclLimit) limits.push(aclLimit(version));
+    const acl = limits.reduce(stricterAcl, object.acl);
+    const isNeedless = acl === "private" && object.acl === undefined && !aclLimit && !this.states.isInPublicBucket();
+    return isNeedless ? undefined : acl;
   }
 
   /** In a public bucket, the node keeps a private object private if an upload without an ACL replaces it. */

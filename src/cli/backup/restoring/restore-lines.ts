@@ -3,7 +3,7 @@
  *
  * 1. A key, a policy or an object's content comes back as the state has it, or is left out and named. A bucket or an
  *    ACL may come back more restricted, and is then named too.
- * 2. Only `rollbackAccess` brings back access that a later state has taken away (`access-limit.ts`).
+ * 2. Only `rollbackAccess` brings back access that the cluster, or a later state (`access-limit.ts`), has taken away.
  * 3. Each part compares with the cluster before it writes, so a restore can be interrupted and repeated at any time.
  */
 
@@ -29,6 +29,8 @@ const CONCURRENCY = 128;
 /** What the cluster has before the restore, and the access that the restore must not exceed. */
 export interface RestoreSources extends Omit<ObjectSources, "saved" | "guard"> {
   readonly presentBlobs: KeyTable;
+  /** Whether the cluster has all changes of the state. */
+  readonly hasState: () => Promise<boolean>;
 }
 
 interface Parts {

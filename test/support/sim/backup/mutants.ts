@@ -361,6 +361,33 @@ export const BACKUP_MUTANTS = [
     ],
   },
   {
+    name: "replace-widens-bucket",
+    what: "--replace gives a bucket its saved access settings",
+    hunter: "backup-recovery",
+    test: "test/sim/restored-access",
+    edits: [
+      {
+        file: "src/cli/backup/restoring/choose-settings.ts",
+        from: "options.rollbackAccess ? saved :",
+        to: "true ? saved :",
+      },
+    ],
+  },
+  {
+    name: "replace-widens-acl",
+    what: "an object gets its saved public ACL, although the one that it replaces is not public",
+    hunter: "backup-recovery",
+    test: "test/sim/restored-access",
+    edits: [{ file: "src/cli/backup/restoring/object-access.ts", from: "(each ? [each.details.acl] : [])", to: "[]" }],
+  },
+  {
+    name: "keys-revive-removed",
+    what: "--keys brings back the keys that this cluster has removed",
+    hunter: "backup-recovery",
+    test: "test/sim/restored-access",
+    edits: [{ file: "src/cli/backup/restoring/iam-restore.ts", from: "(lacksKey || lacksPolicy) &&", to: "false &&" }],
+  },
+  {
     name: "rollback-keeps-intruder",
     what: "a rollback of access keeps the keys that were added since",
     hunter: "backup-recovery",

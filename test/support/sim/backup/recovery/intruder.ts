@@ -4,8 +4,8 @@ import { allow, deny, forEverybody, policy } from "../../../access/policies.ts";
 import { bodyOf } from "../../names/requests.ts";
 import type { Node, Site } from "../site.ts";
 
-const BUCKETS = ["docs", "history"];
-const NAMES = ["open/a", "open/b", "pay/a", "pay/b"];
+export const BUCKETS = ["docs", "history"];
+export const NAMES = ["open/a", "open/b", "pay/a", "pay/b"];
 const USERS = ["analyst", "reader", "shop"];
 /** The exports outweigh all other data, so that their deletion is a loss. */
 const EXPORTS = ["1.csv", "2.csv", "3.csv"];
@@ -117,7 +117,7 @@ function put({ objects }: Node, object: { bucket: string; name: string; acl?: Ac
   return objects.put({ ...object, type: null, headers: {}, metadata: {}, expiresMs: null }, bodyOf(Buffer.from(text)));
 }
 
-function setPolicy({ objects }: Node, bucket: string, statements: object[]): Promise<void> {
+export function setPolicy({ objects }: Node, bucket: string, statements: object[]): Promise<void> {
   const none = { policy: null, publicPrefixes: [], publicLists: undefined };
   const settings = statements.length > 0 ? settingsOfPolicy(forEverybody(...statements), bucket) : none;
   return objects.bucketRequests.set(bucket, settings);

@@ -3,7 +3,15 @@
 import { hashesIn, isVersion, type Saved, type SavedObject } from "../../../../../src/cli/backup/lines.ts";
 import { accessSettingsOf } from "../../../../../src/model/buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS, statementsInEffect } from "../../../../../src/model/buckets/settings.ts";
-import { evaluate } from "../../../../../src/model/iam/policy/evaluate.ts";
+import { evaluate, type Statement } from "../../../../../src/model/iam/policy/evaluate.ts";
+import { Pattern } from "../../../../../src/model/iam/policy/pattern.ts";
+
+const OBJECT_ACTIONS = ["s3:GetObject", "s3:GetObjectVersion", "s3:PutObject", "s3:DeleteObject"] as const;
+
+const CLIENTS: Readonly<Record<string, readonly Statement[]>> = {
+  anybody: [],
+  "a key": [{ label: "everything", actions: new Set(OBJECT_ACTIONS), resources: [Pattern.read("*")] }],
+};
 
 export class Rights {
   /** Keys and policies, by the words with which a restore names them. */
@@ -52,6 +60,26 @@ export class Rights {
   publishes(path: string): boolean {
     const object = this.objects.get(path);
     return object !== undefined && this.wouldPublish(object);
+  }
+
+  /**
+   * What the bucket's settings and the object's ACL let an anonymous client do to an object, and what they don't deny
+   * to a key that may do everything.
+   */
+  permissionsOn(path: string): string[] {
+    const { bucket, name: scope, acl } = (this.objects.get(path) as SavedObject).file;
+    const statements = statementsInEffect(this.buckets.get(bucket) ?? DEFAULTS, bucket);
+    const permissions: string[] = [];
+    for (const [who, key] of Object.entries(CLIENTS)) {
+      for (const action of OBJECT_ACTIONS) {
+        for (const isSecure of [true, false]) {
+          const request = { action, bucket, scope, file: { acl } };
+          const { isAllowed } = evaluate({ key, anonymous: [], bucket: statements }, request, { isSecure });
+          if (isAllowed) permissions.push(`${action} by ${who} over ${isSecure ? "HTTPS" : "HTTP"}`);
+        }
+      }
+    }
+    return permissions;
   }
 
   /** All that two clusters must have in common after the same restores. */

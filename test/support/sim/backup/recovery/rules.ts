@@ -81,6 +81,16 @@ export function assertNoRevival({ before, after }: Restored, limit: Rights | "da
   }
 }
 
+/** Neither its bucket nor its ACL lets anybody do more to an object that the cluster had before. */
+export function assertNoWidening({ before, after }: Pick<Restored, "before" | "after">): void {
+  for (const path of before.objects.keys()) {
+    if (!after.objects.has(path)) continue;
+    const former = before.permissionsOn(path);
+    const gained = after.permissionsOn(path).filter((permission) => !former.includes(permission));
+    assert(gained.length === 0, `${path} has become open to ${gained.join(", ")}`);
+  }
+}
+
 /** While a rollback is incomplete, each key has the rights that it had before, or those that the state gives it. */
 export function assertNoMixture({ before, named }: Restored, midway: Rights): void {
   const rightsOf = (what: string, { iam, policiesOfKeys }: Rights) => [

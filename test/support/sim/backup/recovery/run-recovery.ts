@@ -15,7 +15,14 @@ import { Operator } from "../operator.ts";
 import { HOUR_MS, Site } from "../site.ts";
 import { ATTACKS, Intruder } from "./intruder.ts";
 import { Rights } from "./rights.ts";
-import { assertNoMixture, assertNoRevival, assertNoSubstitutes, assertSameAccess, OPTION } from "./rules.ts";
+import {
+  assertNoMixture,
+  assertNoRevival,
+  assertNoSubstitutes,
+  assertNoWidening,
+  assertSameAccess,
+  OPTION,
+} from "./rules.ts";
 
 const LOSSES = ["disks lost", "metadata lost", "disks put back", "nothing lost"] as const;
 const PLANS = ["advice followed", "named state first", "state as it was", "newest state damaged"] as const;
@@ -200,7 +207,10 @@ class Recovery {
     if (command.rollbackAccess) {
       for (const rights of midway) assertNoMixture(restored, rights);
       assertSameAccess(after, restored.named);
-    } else assertNoSubstitutes(restored, command.keys === true);
+    } else {
+      assertNoSubstitutes(restored, command.keys === true);
+      for (const rights of [...midway, after]) assertNoWidening({ before, after: rights });
+    }
     if (this.limit && !command.rollbackAccess) assertNoRevival(restored, this.limit);
 
     const again = await this.terminalOf(cluster).restore(command);
