@@ -15,6 +15,11 @@ interface EraseCommandOptions extends OpenOptions {
 
 export async function runErase(terminal: Terminal, from: string, options: EraseCommandOptions): Promise<void> {
   const place = parsePlace(options.place);
+  // That is what a script's "docs/$KEY" becomes if the variable is empty.
+  if (options.yes && "bucket" in place && options.place === `${place.bucket}/`) {
+    const advice = `To erase the whole bucket without a question, write ${place.bucket} without the slash`;
+    throw new CaskError("BAD_REQUEST", `nothing was erased, because ${options.place} names no object key. ${advice}`);
+  }
   const target = openTarget(from, options);
   const common = { target, place, clock: new SystemClock(), ...notesTo(terminal) };
   if (!options.yes) {

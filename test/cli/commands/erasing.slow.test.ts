@@ -45,6 +45,13 @@ async function put(place: string, body: string): Promise<void> {
   expect((await fetch(`${url}/files/${place}`, { method: "PUT", headers, body })).ok).toBe(true);
 }
 
+test("cask backup erase --yes refuses a place whose object key is empty, and erases a bucket by its bare name", async () => {
+  await put("docs/a", "a");
+  await cask("backup", target);
+  await expect(cask("backup", "erase", target, "docs/", "--yes")).rejects.toThrow("nothing was erased");
+  expect(await cask("backup", "erase", target, "docs", "--yes")).toContain("that was 1 version of 1 key");
+});
+
 test("no command takes 40 hexadecimal digits without sha1: for a hash", async () => {
   const { key } = (await (await fetch(url, { method: "POST", headers, body: "in use" })).json()) as { key: string };
   const digits = key.slice("sha1:".length);
