@@ -96,7 +96,8 @@ backup:
   # Has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the target. With CASK_BACKUP_PASSWORD in it, a new target is
   # encrypted.
   existingSecret: cask-backup
-  keep: 7d,4w,12m
+  # The default is 7d,4w,12m, by which a continuous backup prunes only its own snapshots.
+  keep: ""
   # True: the nodes save their changes every minute (CASK_BACKUP). False: a CronJob makes snapshots.
   continuous: false
   # Only for the CronJob. The dashboard warns if its backups are rarer than "every".

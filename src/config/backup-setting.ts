@@ -17,6 +17,8 @@ export interface BackupSetting {
   readonly endpoint?: string | undefined;
   readonly everyMs: number;
   readonly keep: readonly KeepRule[];
+  /** Without `keep=`, nobody has chosen a retention for the snapshots of `cask backup`, so they stay. */
+  readonly isDefaultKeep: boolean;
   readonly bytesPerSecond: number;
 }
 
@@ -52,6 +54,7 @@ export function readBackupSetting(text: string): BackupSetting {
     endpoint,
     everyMs: readInterval(options.get("every") ?? DEFAULTS.every),
     keep: parseKeep(options.get("keep") ?? DEFAULTS.keep, "keep="),
+    isDefaultKeep: !options.has("keep"),
     bytesPerSecond: readRate(options.get("rate") ?? DEFAULTS.rate),
   };
 }

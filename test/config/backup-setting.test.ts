@@ -13,6 +13,7 @@ test("CASK_BACKUP needs only a target", () => {
   expect(readBackupSetting(" s3://backups/cask\r\n")).toEqual({
     target: "s3://backups/cask",
     everyMs: 60_000,
+    isDefaultKeep: true,
     keep: [
       { count: 7, unit: "d" },
       { count: 4, unit: "w" },
@@ -26,6 +27,7 @@ test("options follow a target, which may be quoted", () => {
   expect(readBackupSetting('"/mnt/my backup"  rate=0.5\n every=2h keep=1y')).toEqual({
     target: "/mnt/my backup",
     everyMs: 7_200_000,
+    isDefaultKeep: false,
     keep: [{ count: 1, unit: "y" }],
     bytesPerSecond: 500_000,
   });

@@ -29,7 +29,7 @@ spec:
                 {{- with .Values.backup.endpoint }}
                 - --endpoint={{ . }}
                 {{- end }}
-                - --keep={{ .Values.backup.keep }}
+                - --keep={{ .Values.backup.keep | default "7d,4w,12m" }}
                 - --every={{ .Values.backup.every }}
               envFrom:
                 - secretRef: { name: {{ .Values.backup.existingSecret }} }

@@ -33,6 +33,8 @@ export interface BackupOptions extends SaverOptions, Pick<AnnouncementOptions, "
   readonly acceptsLoss?: boolean | undefined;
   /** The caller has seen a second writer, and the snapshot must record that. */
   readonly seesSecondWriter?: boolean;
+  /** The caller is the continuous backup. */
+  readonly isContinuous?: true;
 }
 
 export interface BackupResult {
@@ -119,6 +121,7 @@ function save(options: BackupOptions, lock: Lock, { clock, volumes }: ClusterInf
       position: (await positionOf(metadata))?.position,
       blobLists: lastOfEachWriter(blobLists),
       listedMs,
+      continuous: options.isContinuous,
       erasures: await erasuresSoFar(target),
       ...(seesSecondWriter ? { secondWriter: true as const } : { rolledBackFrom }),
       unreadable: isAccepted ? undefined : saver.unreadableVersions || undefined,

@@ -54,6 +54,8 @@ export interface Header {
   readonly shrunkAgainFrom?: string | undefined;
   /** The cluster may have had more: nodes did not respond, or objects could not be read. */
   readonly partial?: true | undefined;
+  /** The continuous backup has made it, and not `cask backup`. Snapshots before 0.12 don't say. */
+  readonly continuous?: true | undefined;
   /** The operator has accepted all losses of the cluster up to this snapshot. */
   readonly accepted?: true | undefined;
   /** The `number` of the cluster's last `accepted` snapshot before this one, which may be pruned. */

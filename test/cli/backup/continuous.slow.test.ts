@@ -684,6 +684,29 @@ describe("a restore", () => {
   });
 });
 
+test("without keep=, a server prunes its own snapshots, and none of cask backup", async () => {
+  const { site, target, clients, runner } = await newServer();
+  await clients.begin();
+  const ofJob: string[] = [];
+  for (let count = 0; count < 2; count++) {
+    ofJob.push((await runner.backUp()).snapshot);
+    await site.skip(HOUR_MS);
+  }
+  const server = new BackupProcess(site, site.first, target, "");
+  const made = new Set<string>();
+  for (let count = 0; count < 13; count++) {
+    await site.skip(32 * DAY_MS);
+    await server.rounds.run(false);
+    for (const name of await listSnapshots(target)) made.add(name);
+  }
+  const kept = await listSnapshots(target);
+  expect(kept.slice(0, 2)).toEqual(ofJob);
+  expect(kept.length).toBeLessThan(made.size);
+
+  await runner.rounds.run(false);
+  expect(await listSnapshots(target)).not.toContain(ofJob[0]);
+});
+
 test("pruning keeps change files and their contents for two days", async () => {
   const { site, clients, round, saved, paths } = await setUp();
   await site.skip(HOUR_MS / 2);

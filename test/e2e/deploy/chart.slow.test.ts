@@ -202,7 +202,7 @@ const ALL = {
 
     const continuous = helm("template cask", { backup: { ...backup, continuous: true } });
     expect(continuous).not.toContain("kind: CronJob");
-    expect(continuous).toContain('value: "s3://backups/cask endpoint=https://s3.example.org keep=7d,4w,12m"');
+    expect(continuous).toContain('value: "s3://backups/cask endpoint=https://s3.example.org"');
     expect(continuous).toContain('envFrom: [{"secretRef":{"name":"cask-backup","optional":true}}]');
     expect(continuous).toContain("mountPath: /tmp");
     expect(() => helm("template cask", { backup: { continuous: true } })).toThrow("needs backup.target");

@@ -1,5 +1,5 @@
 import type { PruningState } from "../../../api/schemas/continuous-backup.ts";
-import type { KeepRule } from "../../../config/backup-setting.ts";
+import type { BackupSetting } from "../../../config/backup-setting.ts";
 import { messageOf } from "../../../core/errors.ts";
 import { formatCount } from "../../../core/format.ts";
 import { DAY_MS } from "../../../core/limits.ts";
@@ -17,8 +17,7 @@ const WARN_AFTER_MS = 2 * DAY_MS;
 const REASON_MAX_CHARS = 500;
 const UNFINISHED = "the last attempt has not finished";
 
-export interface PrunerOptions {
-  readonly keep: readonly KeepRule[];
+export interface PrunerOptions extends Pick<BackupSetting, "keep" | "isDefaultKeep"> {
   /** Returns the advice to accept a loss. */
   readonly acceptAdvice: () => string;
 }
@@ -86,7 +85,8 @@ export class Pruner {
   ): Promise<string | null> {
     const { target, shared, clock, signal, onNote } = round;
     try {
-      const removed = await removeOld(target, this.options.keep, { ...options, shared, clock, signal, onNote });
+      const { keep, isDefaultKeep: onlyContinuous } = this.options;
+      const removed = await removeOld(target, keep, { ...options, onlyContinuous, shared, clock, signal, onNote });
       onNote(
         `removed ${formatCount(removed.snapshots, "old snapshot")} and ${formatCount(removed.contents, "content")}`,
       );

@@ -95,7 +95,7 @@ export class Rounds {
   constructor(options: RoundsOptions) {
     this.options = options;
     this.rate = new RateLimit(options.setting.bytesPerSecond, options.clock);
-    this.pruner = new Pruner({ keep: options.setting.keep, acceptAdvice: () => this.acceptAdvice() });
+    this.pruner = new Pruner({ ...options.setting, acceptAdvice: () => this.acceptAdvice() });
   }
 
   /** What is still to send, or what the last round left when it failed. */
@@ -339,6 +339,7 @@ export class Rounds {
       ...round,
       bytesPerSecond,
       seesSecondWriter,
+      isContinuous: true,
       knownSnapshots: this.inventory?.catalog ?? [],
       label: targetLabel(target, endpoint),
     });

@@ -64,6 +64,8 @@ interface RemovalPlan {
 export interface PlanOptions {
   /** The snapshot that was just made. Default: the last one. */
   readonly after?: string;
+  /** Remove only snapshots that the continuous backup has made. */
+  readonly onlyContinuous?: boolean;
   readonly onNote?: ((text: string) => void) | undefined;
 }
 
@@ -89,7 +91,7 @@ export interface PlanOptions {
 export function planRemoval(
   { catalog, changes, blobLists }: IndexFiles,
   rules: readonly KeepRule[],
-  { after, onNote }: PlanOptions,
+  { after, onlyContinuous, onNote }: PlanOptions,
 ): RemovalPlan {
   const at = after === undefined ? catalog.length - 1 : catalog.findLastIndex(({ name }) => name === after);
   const last = catalog[at];
@@ -114,12 +116,17 @@ export function planRemoval(
     const nextMs = snapshotMs((own[index + 1] ?? last).name);
     if (listsOf.has(name) && snapshotMs(last.name) - nextMs < MIN_AGE_MS) needed.add(name);
   }
-  const old = expiredByRules(own, last, rules).filter((name) => !needed.has(name));
+  const expired = expiredByRules(own, last, rules).filter((name) => !needed.has(name));
+  const spared = new Set(own.flatMap(({ name, continuous }) => (onlyContinuous && !continuous ? name : [])));
+  const old = expired.filter((name) => !spared.has(name));
   const withOldChanges = own.map(({ name }) => name).filter((name) => changes.has(name) && !needed.has(name));
   if (last.isEmpty && old.length + withOldChanges.length > 0)
     throw new CaskError("PRECONDITION_FAILED", `${last.name} has no objects`);
   if (loss) {
     onNote?.(`${loss.name} shows a loss, so all states up to it stay until you run "cask backup" with --accept-loss`);
+  }
+  if (old.length < expired.length) {
+    onNote?.('snapshots of "cask backup", or of version 0.11 and older, stay unless CASK_BACKUP has keep=');
   }
   if (catalog.some((entry) => hasGeneratedName(entry) && entry.cluster !== last.cluster)) {
     onNote?.(

@@ -43,7 +43,7 @@ export class BackupProcess {
   private readonly site: Site;
   private readonly cask: Cask;
 
-  constructor(site: Site, host: Host, target: Target) {
+  constructor(site: Site, host: Host, target: Target, options = "keep=1d,1w") {
     this.site = site;
     this.host = host;
     this.target = this.watched(target);
@@ -67,7 +67,7 @@ export class BackupProcess {
     };
     this.rounds = new Rounds({
       cask: this.cask,
-      setting: readBackupSetting("/backup keep=1d,1w rate=1000000"),
+      setting: readBackupSetting(`/backup ${options} rate=1000000`),
       openTarget: () => this.target,
       clock: { ...site.clock, nowMs, timer },
       signal: new AbortController().signal,
