@@ -1,5 +1,5 @@
 # Rules for Prometheus. Adjust the thresholds to your cluster. docs/metrics.md explains the metrics.
-# Each cluster must be a job of its own.
+# Each cluster must be a job of its own. Each alert about lost or unsaved data also makes `cask status` fail.
 groups:
   - name: cask
     rules:

@@ -54,6 +54,8 @@ export interface Unsent {
 
 export type RunnerMessage =
   | { readonly kind: "unsent"; readonly unsent: Unsent }
+  /** The round has found out whether the target belongs to another cluster. */
+  | { readonly kind: "hold"; readonly isHeld: boolean }
   | { readonly kind: "finished"; readonly result: RoundResult }
   | { readonly kind: "failed"; readonly error: string }
   | { readonly kind: "note"; readonly text: string }
@@ -75,6 +77,8 @@ export interface ContinuousBackupStatus {
   readonly unsent_bytes: number;
   readonly unsent_blobs: number;
   readonly overdue: boolean;
+  /** Only present while the target may belong to another cluster. Events and the SQL index wait meanwhile. */
+  readonly held?: true;
   /** Only present while the cluster has shrunk, its disks were rolled back, or a second writer is reported. */
   readonly shrunk?: true;
   /** Only present if the target is a folder that was on the device of this node's data at its start. */

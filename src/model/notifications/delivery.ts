@@ -34,6 +34,8 @@ const HEARTBEAT_MS = 10_000;
 
 const IDLE_MS = 600_000;
 
+const HELD = "not sent while the backup is held, because this cluster may be a test copy";
+
 export type Outcome = "delivered" | "failed" | "expired";
 
 export interface DeliveryOptions extends Omit<MetadataServices, "random"> {
@@ -44,6 +46,8 @@ export interface DeliveryOptions extends Omit<MetadataServices, "random"> {
    */
   readonly send: (event: ObjectEvent, rule: EventRule) => Promise<Refusal | null>;
   readonly count: (target: string, outcome: Outcome) => void;
+  /** Whether this cluster may be a copy of the one for which the webhooks are meant. Its events then wait. */
+  readonly isHeld: () => boolean;
   /** How long an undelivered event is kept (CASK_EVENTS_KEEP). */
   readonly keepMs: number;
   /** The number of events in a page, by default PAGE_COUNT. */
@@ -152,6 +156,11 @@ export class Delivery {
     const queue = this.queue();
     if (!queue) return this.pause(TICK_MS);
     if (!this.hasWork(queue)) return this.rest(queue);
+    if (this.options.isHeld()) {
+      this.problem = HELD;
+      return this.pause(TICK_MS);
+    }
+    if (this.problem === HELD) this.problem = null;
     if (!this.isSender(queue)) return this.pause(TICK_MS);
     return this.sendNextPage(withoutRules(queue));
   }

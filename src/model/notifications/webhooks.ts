@@ -12,6 +12,8 @@ export interface EventsStatus {
   readonly queues: readonly QueueStatus[];
   /** What keeps changes from becoming events. */
   readonly problems: readonly string[];
+  /** The events that this node has given up since its start, for each target. It is omitted if there are none. */
+  readonly expired?: readonly { readonly target: string; readonly count: number; readonly seconds_ago: number }[];
 }
 
 /** Selects a bucket's queue for one target, or all its queues if no target is given. */
@@ -34,9 +36,15 @@ export class Webhooks {
   private readonly damaged = new Set<string>();
   /** Why no rules can be read. */
   private readProblem: string | null = null;
+  /** By target. */
+  private readonly expired = new Map<string, { readonly count: number; readonly lastMs: number }>();
 
   constructor(options: DeliveryOptions) {
-    this.options = options;
+    const count: DeliveryOptions["count"] = (target, outcome) => {
+      if (outcome === "expired") this.noteExpired(target);
+      options.count(target, outcome);
+    };
+    this.options = { ...options, count };
     this.backlogs = new Backlogs(options);
   }
 
@@ -103,6 +111,11 @@ export class Webhooks {
     return [...this.deliveries.values()].flatMap((byTarget) => [...byTarget.values()]);
   }
 
+  private noteExpired(target: string): void {
+    const count = (this.expired.get(target)?.count ?? 0) + 1;
+    this.expired.set(target, { count, lastMs: this.options.clock.nowMs() });
+  }
+
   private get problems(): string[] {
     if (this.readProblem !== null) return [this.readProblem];
     const buckets = [...this.damaged].map(bucketOf);
@@ -111,6 +124,14 @@ export class Webhooks {
 
   /** Returns the state of the queues as this node knows it, without asking peers. */
   status(): EventsStatus {
+    const nowMs = this.options.clock.nowMs();
+    const expired = [...this.expired].map(([target, { count, lastMs }]) => {
+      return { target, count, seconds_ago: Math.round((nowMs - lastMs) / 1_000) };
+    });
+    return { ...this.queuesAndProblems(), ...(expired.length > 0 && { expired }) };
+  }
+
+  private queuesAndProblems(): EventsStatus {
     const { problems } = this;
     try {
       return { queues: this.allDeliveries().flatMap((each) => this.backlogs.of(each) ?? []), problems };

@@ -9,7 +9,8 @@ import type { NodeParts } from "./parts.ts";
 /** A node that stops waits so long for the answers of webhooks, and as long again to save its cursors. */
 const STOP_WAIT_MS = 3_000;
 
-export function buildEvents({ config, metastore, objectLayer, members, authorities, metrics, clock, log }: NodeParts) {
+export function buildEvents(parts: NodeParts) {
+  const { config, metastore, objectLayer, members, authorities, metrics, backupHold, clock, log } = parts;
   const targets = new Targets({
     webhooks: config.CASK_WEBHOOKS,
     region: config.CASK_S3_API_REGION,
@@ -23,6 +24,7 @@ export function buildEvents({ config, metastore, objectLayer, members, authoriti
     view: () => members.cluster.view(),
     send: (event, rule) => targets.send(event, rule),
     count: (target, result) => metrics.events.inc({ target, result }),
+    isHeld: () => backupHold.isHeld(),
     keepMs: config.CASK_EVENTS_KEEP,
     clock,
     log,

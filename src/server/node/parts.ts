@@ -18,6 +18,7 @@ import { FullDisk } from "../../model/objects/gc/full-disk.ts";
 import { Orphans } from "../../model/objects/gc/orphans.ts";
 import { isOfLiveVersion } from "../../model/objects/gc/replica-footers.ts";
 import { SpaceReclaimer } from "../../model/objects/gc/space-reclaimer.ts";
+import { BackupHold } from "./backup/hold.ts";
 import { buildBlobs } from "./blobs.ts";
 import { readAuthorities } from "./certificates.ts";
 import { buildCleanUp } from "./clean-up.ts";
@@ -164,6 +165,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   });
   return {
     ...dependencies,
+    backupHold: new BackupHold(config.CASK_BACKUP, metastore),
     cleanUp,
     opened,
     metrics,

@@ -15,6 +15,7 @@ import type { Source } from "../../model/sql-index/feed.ts";
 import { isPostgres } from "../../model/sql-index/postgres-address.ts";
 import { isoTime, SqlIndex } from "../../model/sql-index/sql-index.ts";
 import { checksumOfParts, type NodeState } from "../../model/sql-index/tables.ts";
+import type { BackupHold } from "./backup/hold.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
@@ -32,6 +33,7 @@ export interface SqlIndexDependencies extends Required<NodeDependencies> {
   readonly metastore: MetadataStore;
   readonly objectLayer: { readonly replicator: Pick<Replicator, "provides"> };
   readonly foreground: ForegroundLoad;
+  readonly backupHold: Pick<BackupHold, "isHeld">;
   /** Undefined without CASK_SSL_CA. */
   readonly authorities: readonly string[] | undefined;
 }
@@ -44,6 +46,7 @@ export function buildIndex({
   metastore,
   objectLayer,
   foreground,
+  backupHold,
   authorities,
   ...parts
 }: SqlIndexDependencies) {
@@ -68,6 +71,7 @@ export function buildIndex({
   });
   const noteFiles = followMetadata(metastore, index);
   const step = async (signal: AbortSignal) => {
+    if (backupHold.isHeld()) return "idle";
     await noteFiles(signal);
     return index.step(signal);
   };

@@ -125,6 +125,6 @@ describe("the file", () => {
     await until("the lines", async () => linesIn(full).length === 43);
     await file.stop();
     expect(linesIn(full).at(-1)).toMatchObject({ dropped: 58 });
-    expect(file.status()).toEqual({ dropped: 58, error: null });
+    expect(file.status()).toEqual({ dropped: 58, dropped_seconds_ago: expect.any(Number), error: null });
   });
 });

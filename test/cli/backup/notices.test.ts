@@ -9,7 +9,7 @@ test("a loss is reported once for each target", () => {
     last_backup: report,
   };
   expect(aboutBackup(stub(status))).toMatchObject([
-    { code: "backup_shrunk", summary: expect.stringContaining("continuous backup to /a") },
+    { level: "bad", code: "backup_shrunk", summary: expect.stringContaining("continuous backup to /a") },
     { code: "backup_shrunk", summary: expect.stringContaining("backup to /b") },
   ]);
   expect(aboutBackup(stub({ ...status, scheduled_backups: [] }))).toHaveLength(1);

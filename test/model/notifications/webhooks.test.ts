@@ -82,7 +82,7 @@ test("a sender that stops and returns repeats no event", async () => {
 });
 
 test("events are given up and counted only after CASK_EVENTS_KEEP", async () => {
-  const { site, world, put, arrived } = await started({ nodes: 1, quorum: 1, eventsKeepMs: 60_000 });
+  const { site, world, put, arrived, webhooks } = await started({ nodes: 1, quorum: 1, eventsKeepMs: 60_000 });
   site.modeOf = () => "down";
   await put("a", "b");
   await world.pass(40_000);
@@ -91,6 +91,8 @@ test("events are given up and counted only after CASK_EVENTS_KEEP", async () => 
   site.modeOf = () => "up";
   await world.pass(11_000);
   expect(site.counts.expired).toBe(2);
+  const expired = webhooks.status().expired;
+  expect(expired).toMatchObject([{ count: 2 }]);
   expect(arrived()).toEqual(["c"]);
 });
 

@@ -20,6 +20,8 @@ const FLAGS = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | cons
 export interface AuditStatus {
   /** The number of lines dropped since the node started. */
   readonly dropped: number;
+  /** When the last of them was. It is omitted if there are none. */
+  readonly dropped_seconds_ago?: number;
   /** Why the last write has failed. */
   readonly error: string | null;
 }
@@ -32,6 +34,7 @@ export class AuditFile {
   private waiting = "";
   private writing: Promise<void> | undefined;
   private droppedCount = 0;
+  private droppedMs = 0;
   /** Dropped lines that the file does not mention yet. */
   private gapCount = 0;
   private error: string | null = null;
@@ -64,7 +67,9 @@ export class AuditFile {
   }
 
   status(): AuditStatus {
-    return { dropped: this.droppedCount, error: this.error };
+    const { droppedCount: dropped, error } = this;
+    const secondsAgo = Math.round((this.services.clock.nowMs() - this.droppedMs) / 1_000);
+    return { dropped, ...(dropped > 0 && { dropped_seconds_ago: secondsAgo }), error };
   }
 
   add(fields: object): void {
@@ -72,6 +77,7 @@ export class AuditFile {
     if (this.waiting.length < WAITING_MAX_CHARS) this.waiting += this.lineOf(fields);
     else {
       this.droppedCount++;
+      this.droppedMs = this.services.clock.nowMs();
       if (this.gapCount++ === 0) this.services.log.error({}, "the audit log is dropping lines: check its disk");
     }
     this.writing ??= this.writeAll();

@@ -23,15 +23,21 @@ export function aboutBackup(status: Status): Notice[] {
 function aboutContinuous(backup: ContinuousBackupStatus): Notice[] {
   const { target, saved_until, lag_seconds, blobs_lag_seconds, overdue, error } = backup;
   const subject = `The continuous backup to ${target}`;
-  const code = backup.shrunk ? "backup_shrunk" : "backup_failed";
-  if (!overdue) return error === null ? [] : [notice("warn", code, `${subject} has a problem: ${error}.`)];
+  const effect = backup.held ? "Until the backup works, this cluster sends no events and writes no SQL index." : null;
+  if (!overdue) {
+    if (error === null) return [];
+    const summary = `${subject} has a problem: ${error}.`;
+    if (backup.shrunk) return [notice("bad", "backup_shrunk", summary, effect)];
+    return [notice("warn", "backup_failed", summary, effect)];
+  }
   const lag = `is ${formatSeconds(lag_seconds)} behind, and ${formatSeconds(blobs_lag_seconds)} for blobs stored by hash`;
   const state = saved_until === null ? "is not complete yet" : lag;
   return [
     notice(
-      "warn",
+      "bad",
       "backup_late",
       `${subject} ${state}: ${error ?? describeUnsent(backup) ?? "it is still sending data, or too few nodes respond"}.`,
+      effect,
     ),
   ];
 }
@@ -43,7 +49,7 @@ function aboutScheduled(backup: ScheduledBackup): Notice[] {
   if (backup.overdue) {
     const summary =
       backup.ended === null ? `No backup to ${backup.target} has succeeded yet.` : `${subject} ${lateness(backup)}`;
-    notices.push(notice("warn", "backup_late", summary, advice));
+    notices.push(notice("bad", "backup_late", summary, advice));
   } else if (backup.failed) notices.push(notice("warn", "backup_failed", `${subject} has failed.`, advice));
   return notices;
 }
@@ -57,7 +63,7 @@ function aboutLast(last: LastBackup, scheduled: readonly ScheduledBackup[]): Not
   const shrunk = last.shrunk && !scheduled.some((backup) => backup.shrunk);
   const problems = scheduled.some((backup) => backup.problems > 0) ? 0 : last.problems;
   return [
-    ...(isLate ? [notice("warn", "backup_late", `${subject} ${lateness(last)}`, CHECK_JOB)] : []),
+    ...(isLate ? [notice("bad", "backup_late", `${subject} ${lateness(last)}`, CHECK_JOB)] : []),
     ...aboutContents(subject, { ...last, shrunk, problems }),
   ];
 }
@@ -75,17 +81,17 @@ function aboutContents(
     const summary = `${subject} has found states of a second writer, probably a clone of the cluster's drives.`;
     const remedy =
       'Remove CASK_BACKUP and any backup job from the clone. Then run "cask backup" once with --accept-loss.';
-    notices.push(notice("warn", "backup_shrunk", summary, remedy));
+    notices.push(notice("bad", "backup_shrunk", summary, remedy));
   } else if (shrunk) {
     const summary = `${subject} lacks many objects or blobs of an earlier one, which is therefore kept.`;
     const remedy =
       'If they were lost, run "cask restore". Afterwards, or if not, run "cask backup" once with --accept-loss.';
-    notices.push(notice("warn", "backup_shrunk", summary, remedy));
+    notices.push(notice("bad", "backup_shrunk", summary, remedy));
   }
   if (problems > 0) {
     const summary = `${subject} lacks ${formatCount(problems, "object")}.`;
     const remedy = `Run "cask backup" again: it names what it can't save.`;
-    notices.push(notice("warn", "backup_incomplete", summary, remedy));
+    notices.push(notice("bad", "backup_incomplete", summary, remedy));
   }
   return notices;
 }

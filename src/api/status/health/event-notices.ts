@@ -1,6 +1,6 @@
 import { formatCount, formatSeconds } from "../../../core/format.ts";
 import type { Status } from "../status.ts";
-import { type Notice, notice } from "./notice.ts";
+import { type Notice, notice, RECENT_LOSS_SECONDS } from "./notice.ts";
 
 /** A backlog of this age gets a warning, even if the webhook has reported no error. */
 const LATE_SECONDS = 60;
@@ -26,10 +26,25 @@ export function aboutEvents({ events }: Status): Notice[] {
   return [...notices, ...events.problems.map((problem) => notice("bad", "webhook_problem", `Webhooks: ${problem}.`))];
 }
 
+/** Only the node that has given up an event knows of that. */
+export function aboutExpiredEvents({ events: { expired = [] } }: Status): Notice[] {
+  const recent = expired.filter(({ seconds_ago }) => seconds_ago <= RECENT_LOSS_SECONDS);
+  return recent.map(({ target, count, seconds_ago }) => {
+    const summary =
+      `The webhook ${target} has missed ${formatCount(count, "event")} for good, ` +
+      `the last ${formatSeconds(seconds_ago)} ago, because it did not accept them within CASK_EVENTS_KEEP.`;
+    const remedy = "Repair the webhook, and let it compare its data with a listing of the bucket.";
+    return { ...notice("bad", "events_expired", summary, remedy), subject: target };
+  });
+}
+
 export function aboutAuditLog({ audit_log: audit }: Status): Notice[] {
   if (!audit || (audit.error === null && audit.dropped === 0)) return [];
   const dropped = `has dropped ${formatCount(audit.dropped, "line")} since the start.`;
   const remedy = "Check the disk of CASK_AUDIT_LOG.";
-  if (audit.error === null) return [notice("warn", "audit_log", `The audit log ${dropped}`, remedy)];
+  if (audit.error === null) {
+    const isRecent = (audit.dropped_seconds_ago ?? 0) <= RECENT_LOSS_SECONDS;
+    return [notice(isRecent ? "bad" : "warn", "audit_log", `The audit log ${dropped}`, remedy)];
+  }
   return [notice("bad", "audit_log", `The audit log can't be written: ${audit.error}. It ${dropped}`, remedy)];
 }

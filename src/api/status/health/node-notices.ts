@@ -5,9 +5,9 @@ import { doubtAboutNames } from "../readiness.ts";
 import { hasRetired, isFetchingMetadata, type Status } from "../status.ts";
 import { aboutCertificate } from "./certificate-notices.ts";
 import { encryptionNotices } from "./encryption-notices.ts";
-import { aboutAuditLog } from "./event-notices.ts";
+import { aboutAuditLog, aboutExpiredEvents } from "./event-notices.ts";
 import { aboutLostBlobs, aboutLostObjects } from "./loss-notices.ts";
-import { type Notice, notice } from "./notice.ts";
+import { type Notice, notice, RECENT_LOSS_SECONDS } from "./notice.ts";
 
 const FAILED_UPLOADS_SHOWN_SECONDS = 3_600;
 const VANISHED_SHOWN_SECONDS = 7 * 86_400;
@@ -30,6 +30,7 @@ export function ownNotices(status: Status): Notice[] {
     ...aboutReplicas(status),
     ...aboutScrub(status),
     ...aboutWorkers(status),
+    ...aboutExpiredEvents(status),
     ...aboutAuditLog(status),
   ];
 }
@@ -235,7 +236,9 @@ function aboutReplicas({ node, repair }: Status): Notice[] {
     const remedy =
       "Repair replaces what other nodes still have. " +
       'Find out what deletes them, such as a lifecycle rule of the bucket or a cleanup job, and run "cask lost".';
-    notices.push(notice("warn", "replicas_vanished", summary, remedy));
+    // If a blob's last replica has vanished, nothing else may show that.
+    const level = vanished.seconds_ago <= RECENT_LOSS_SECONDS ? "bad" : "warn";
+    notices.push(notice(level, "replicas_vanished", summary, remedy));
   }
   if (scrub.unreadable > 0) {
     const summary = `Unreadable: ${formatCount(scrub.unreadable, "replica")} on this node.`;

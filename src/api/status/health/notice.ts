@@ -1,4 +1,4 @@
-/** `bad`: act now. `warn`: good to know. */
+/** `bad`: act now, and `cask status` fails. `warn`: good to know. */
 export type Level = "bad" | "warn" | "good";
 
 /** Scripts and alerts match on these, so a released code keeps its meaning. */
@@ -27,6 +27,7 @@ export type NoticeCode =
   | "backup_incomplete"
   | "webhook_backlog"
   | "webhook_problem"
+  | "events_expired"
   | "not_ready"
   | "not_joined"
   | "metadata_stuck"
@@ -81,6 +82,9 @@ export interface Notice {
   /** The summary and the remedy together. */
   readonly text: string;
 }
+
+/** How long the loss of something that can't be brought back makes `cask status` fail, so that a daily check sees it. */
+export const RECENT_LOSS_SECONDS = 86_400;
 
 export function notice(level: Level, code: NoticeCode, summary: string, remedy: string | null = null): Notice {
   return { code, level, summary, remedy, text: remedy ? `${summary} ${remedy}` : summary };

@@ -43,6 +43,8 @@ export interface RoundsOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly onNote: (text: string) => void;
+  /** Called as soon as a round knows whether the target belongs to another cluster. */
+  readonly onHold?: (isHeld: boolean) => void;
 }
 
 interface Round extends RoundContext {
@@ -156,7 +158,9 @@ export class Rounds {
     const unchanged = await this.inventoryIfQuiet(round);
     let inventory = unchanged ?? (await this.takeInventory(round));
     this.assertMayWrite(inventory, isNewTarget);
-    if (await mustGiveWay(round.cask, inventory.own)) {
+    const isSecondWriter = await mustGiveWay(round.cask, inventory.own);
+    this.options.onHold?.(isSecondWriter);
+    if (isSecondWriter) {
       throw new CaskError("PRECONDITION_FAILED", `nothing is saved, because ${this.secondWriterAdvice()}`);
     }
     let catchUp: CatchUp;
@@ -253,6 +257,7 @@ export class Rounds {
     const isEmpty = catalog.length === 0 && !hasFormatMarker;
     if (own.length > 0 || (isEmpty && isNewTarget)) return;
     const mayReplaceOther = isNewTarget && catalog.some(({ error }) => !error);
+    if (mayReplaceOther) this.options.onHold?.(true);
     const reason = mayReplaceOther
       ? `the target has the backup of another cluster, or of lost disks. If this cluster replaces that one, run "${this.command("restore")} --keys". To continue the backup from this cluster afterwards`
       : "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. If instead this cluster's disks are an old copy, first see \"If the backup is newer than the cluster\" in docs/backup-reference.md. To start a new backup";

@@ -59,6 +59,7 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
       random,
       log,
     }),
+    backupHold: parts.backupHold,
     metastore,
     replicator: objectLayer.replicator,
     view: () => members.cluster.view(),

@@ -1,14 +1,17 @@
+import { readFileSync } from "node:fs";
 import { healthSection } from "../../../../src/api/console/dashboard/health-section.ts";
 import { operations } from "../../../../src/api/console/dashboard/operations.ts";
 import { repairSection } from "../../../../src/api/console/dashboard/repair-section.ts";
 import { Traffic } from "../../../../src/api/serving/traffic.ts";
 import { clusterNotices } from "../../../../src/api/status/health/cluster-notices.ts";
+import { assessHealth } from "../../../../src/api/status/health/health.ts";
 import { ownNotices } from "../../../../src/api/status/health/node-notices.ts";
 import { overviewOf, type ShownNode } from "../../../../src/api/status/snapshot.ts";
 import type { MemberStatus, Status } from "../../../../src/api/status/status.ts";
 import { statusOfAll } from "../../../../src/api/status/status-of-all.ts";
 import type { NodeHealth } from "../../../../src/dht/peer/overview-protocol.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
+import { stub } from "../../../support/fakes/stub.ts";
 import { reportOf, surveyOf } from "../../../support/fakes/surveys.ts";
 
 const NAMES: Status["names"] = {
@@ -558,4 +561,79 @@ test("replicas that have vanished are reported for a week", () => {
     noticesOf(statusOf({ repair: { vanished: { count: 300, seconds_ago: days * 86_400 } } }));
   expect(noticesAfter(7)).toEqual([{ level: "warn", text: expect.stringContaining("Vanished: 300 replicas") }]);
   expect(noticesAfter(8)).toEqual([{ level: "good", text: expect.stringMatching(/^Healthy/) }]);
+});
+
+describe("the alerts of Prometheus", () => {
+  const changed = (change: object): Status => ({ ...statusOf(), ...stub<Partial<Status>>(change) });
+  const backup = { target: "/backup", overdue: false, problems: 0, shrunk: false, error: null, age_seconds: 9 };
+  const ofEachBackup = (state: object) => [
+    changed({ continuous_backup: { ...backup, saved_until: null, error: "a problem", ...state } }),
+    ...ofEachJob(state),
+  ];
+  const ofEachJob = (state: object) => [
+    changed({ scheduled_backups: [{ ...backup, ...state }] }),
+    changed({ last_backup: { ...backup, ...state } }),
+  ];
+  const expired = (seconds_ago: number) =>
+    changed({ events: { queues: [], problems: [], expired: [{ target: "hook", count: 1, seconds_ago }] } });
+  const dropped = (dropped_seconds_ago: number) =>
+    changed({ audit_log: { dropped: 1, dropped_seconds_ago, error: null } });
+  const lateQueue = { target: "hook", bucket: "docs", backlog: 1, oldest_age_seconds: 901, last_error: null };
+  const fails = (status: Status) => noticesOf(status).some(({ level }) => level === "bad");
+
+  /** For each alert about lost or unsaved data, the states in which it fires. */
+  const ABOUT_DATA: Record<string, Status[]> = {
+    CaskUploadsFail: [statusOf({ failed_uploads: { failed_in_a_row: 3, last_error: "EROFS", seconds_ago: 5 } })],
+    CaskFilesLost: [changed({ files_without_bytes: { lost: 1 } })],
+    CaskFilesUnavailable: [changed({ files_without_bytes: { unavailable: 1 } })],
+    CaskBlobsLost: [changed({ blobs_without_bytes: { lost: 1 } })],
+    CaskBlobsUnavailable: [changed({ blobs_without_bytes: { unavailable: 1 } })],
+    CaskReplicasVanished: [statusOf({ repair: { vanished: { count: 1, seconds_ago: 86_400 } } })],
+    CaskReplicasUnreadable: [statusOf({ repair: { scrub: { unreadable: 1 } } })],
+    CaskEventsLate: [changed({ events: { queues: [lateQueue], problems: [] } })],
+    CaskEventsExpired: [expired(86_400)],
+    CaskAuditLinesDropped: [dropped(3_600)],
+    CaskBackupShowsLoss: ofEachBackup({ shrunk: true }),
+    CaskBackupFails: [...ofEachBackup({ overdue: true }), ...ofEachJob({ problems: 1 })],
+  };
+  /** These are about availability, space or redundancy. If data is lost too, one of the above fires. */
+  const ABOUT_OTHER_THINGS = [
+    "CaskNodeDown",
+    "CaskNodeMissing",
+    "CaskTargetsGone",
+    "CaskDriveDown",
+    "CaskClusterSplit",
+    "CaskCertificateExpires",
+    "CaskErrors",
+    "CaskDiskNearlyFull",
+    "CaskCannotAbsorbLoss",
+    "CaskRepairWaitsForSpace",
+    "CaskUnderReplicated",
+    "CaskReplicasCorrupt",
+    "CaskScrubOverdue",
+    "CaskRepairStuck",
+    "CaskS3Retries",
+  ];
+
+  test("are each listed here as being about lost or unsaved data, or not", () => {
+    const names = readFileSync("deploy/monitoring/alerts.yaml", "utf8").match(/(?<=- alert: )\w+/g);
+    expect(names?.sort()).toEqual([...Object.keys(ABOUT_DATA), ...ABOUT_OTHER_THINGS].sort());
+  });
+
+  test.each(Object.entries(ABOUT_DATA))("%s makes cask status fail, but not cask wait", (_name, states) => {
+    for (const status of states) {
+      expect(fails(status)).toBe(true);
+      const facts = { status, nodes: [shownNode("self", status, true)], survey: surveyOf() };
+      expect(assessHealth(stub(facts)).recovering).toEqual([]);
+    }
+  });
+
+  test("about lost events and audit lines make cask status fail only for a day", () => {
+    expect(fails(expired(86_401))).toBe(false);
+    expect(fails(dropped(86_401))).toBe(false);
+  });
+
+  test("ignore a backup attempt that has failed before it is overdue, and so does cask status", () => {
+    expect(ofEachBackup({ failed: true }).some(fails)).toBe(false);
+  });
 });

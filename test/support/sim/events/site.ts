@@ -44,6 +44,7 @@ export class Site {
     const webhooks = new Webhooks({
       ...{ metastore, replicator, clock, reader: objects.events, log: silentLogger() },
       view: () => node.view(),
+      isHeld: () => false,
       keepMs: this.options.eventsKeepMs ?? Infinity,
       pageCount: this.options.pageCount ?? 3,
       count: (_target, outcome) => this.counts[outcome]++,
