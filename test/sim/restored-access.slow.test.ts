@@ -5,3 +5,7 @@ test.each([1, 2, 3])(
   (seed) => runWidening(seed),
   120_000,
 );
+
+test("the same check notices what --rollback-access widens", async () => {
+  await expect(runWidening(1, { rollbackAccess: true })).rejects.toThrow(/has become open to|is back/);
+}, 120_000);

@@ -83,7 +83,7 @@ export interface Notice {
   readonly text: string;
 }
 
-/** How long the loss of something that can't be brought back makes `cask status` fail, so that a daily check sees it. */
+/** How long a loss that can't be undone makes `cask status` fail, so that a daily check sees it. */
 export const RECENT_LOSS_SECONDS = 86_400;
 
 export function notice(level: Level, code: NoticeCode, summary: string, remedy: string | null = null): Notice {

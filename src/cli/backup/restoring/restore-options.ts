@@ -25,7 +25,7 @@ export interface RestoreOptions {
   readonly replace?: boolean | undefined;
   /** Restore objects that would expire at once, as if they were uploaded now. */
   readonly expired?: boolean | undefined;
-  /** Restore the access keys and policies that the cluster has lost. One may have been removed since the last backup. */
+  /** Restore lost access keys too. This is optional because one may have been removed since the backup. */
   readonly keys?: boolean | undefined;
   /** Give the cluster exactly the access of the state: its keys, policies, access settings of buckets, and ACLs. */
   readonly rollbackAccess?: boolean | undefined;

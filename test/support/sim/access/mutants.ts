@@ -18,8 +18,8 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
     "a bucket that got an object before the restore keeps its own policy",
     [
       "cli/backup/restoring/choose-settings.ts",
-      "strictest(name, saved, accessLimit)",
-      "accessSettingsOf(bucket.hasVersions ? present : saved)",
+      "strictest(name, saved, hasVersions ? settings : withGrantsOf(saved, settings))",
+      "accessSettingsOf(hasVersions ? settings : saved)",
     ],
     NO_GUARD,
   ],

@@ -331,8 +331,8 @@ export const BACKUP_MUTANTS = [
     edits: [
       {
         file: "src/cli/backup/restoring/object-access.ts",
-        from: "stricterAcl(object.acl, aclLimit(version))",
-        to: "object.acl",
+        from: "if (aclLimit) limits.push(aclLimit(version));",
+        to: "",
       },
     ],
   },

@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import type { RestoreOptions } from "../../../../../src/cli/backup/restore.ts";
+import { ignoring } from "../../../../../src/core/errors.ts";
 import { BLOCKS, type PublicAccessBlock } from "../../../../../src/model/buckets/setting-values.ts";
 import { allow, deny } from "../../../access/policies.ts";
 import { MemoryTarget } from "../../../backup/memory-target.ts";
@@ -19,7 +20,7 @@ const RESTORES_COUNT = 12;
 const CHANGES_PER_RESTORE_COUNT = 4;
 
 /** Rejects with an AssertionError that names the restore. */
-export async function runWidening(seed: number): Promise<void> {
+export async function runWidening(seed: number, more: Partial<RestoreOptions> = {}): Promise<void> {
   const site = await Site.start(seed, 1);
   const intruder = new Intruder(site);
   const backup = new BackupProcess(site, site.first, new MemoryTarget());
@@ -34,7 +35,9 @@ export async function runWidening(seed: number): Promise<void> {
       await (site.chance(0.7) ? intruder.attack() : site.ask(site.first, (node) => changeBucket(site, node)));
     }
 
-    const command = randomCommand(site, savedTimesMs);
+    await site.ask(site.first, (node) => changeAcls(site, node));
+
+    const command = { ...randomCommand(site, savedTimesMs), ...more };
     const before = new Rights(await linesOfCluster(site));
     await backup.restore(command);
     const after = new Rights(await linesOfCluster(site));
@@ -59,6 +62,14 @@ function randomCommand(site: Site, savedTimesMs: readonly number[]): Partial<Res
   ];
   const atMs = site.chance(0.8) ? site.pick(savedTimesMs) : undefined;
   return { ...site.pick(scopes), atMs, replace: site.chance(0.7) };
+}
+
+async function changeAcls(site: Site, { objects }: Node): Promise<void> {
+  const bucket = site.pick(BUCKETS);
+  for (const name of NAMES) {
+    const acl = site.pick([undefined, "private", "public-read"] as const);
+    await objects.setAttributes(() => objects.find(bucket, name), { acl }).catch(ignoring("NOT_FOUND"));
+  }
 }
 
 function changeBucket(site: Site, node: Node): Promise<void> {
