@@ -153,11 +153,13 @@ test("the advice of a restore gets what it has left out", async () => {
   const restore = `cask restore ${target}`;
   const advice = await succeeding(server, restore);
   expect(advice).toContain("--replace replaces them");
-  expect(advice).toContain("--keys restores it");
+  expect(advice).toContain("the access key removed, because it was removed later; --rollback-access restores it");
   const withKeys = await succeeding(server, `${restore} --keys --replace`);
-  expect(withKeys).toContain("the access key removed returns");
+  expect(await succeeding(server, "cask key list")).not.toContain("removed");
   expect(await (await docs.get("edited"))?.text()).toBe("saved");
   await succeeding(server, `${commandIn(withKeys, "cask key remove")} added`);
+  await succeeding(server, `${restore} --rollback-access`);
+  expect(await succeeding(server, "cask key list")).toContain("removed");
   expect((await inShell(server, "cask status")).output).toMatch(/^last backup: .* ago, not encrypted$/m);
 });
 
