@@ -33,6 +33,17 @@ export function blobHashIn(text: string): Key | null {
   throw new CaskError("BAD_KEY", `${text} is not a hash: expected sha1: and 40 hexadecimal digits`);
 }
 
+/**
+ * Like `parsePlace`, for an erasure about which nobody is asked. It refuses `BUCKET/`, because that is what a script's
+ * "docs/$KEY" becomes if the variable is empty.
+ */
+export function parseUnaskedPlace(text: string): Place {
+  const place = parsePlace(text);
+  if ("blob" in place || text !== `${place.bucket}/`) return place;
+  const advice = `To erase the whole bucket without a question, write ${place.bucket} without the slash`;
+  throw new CaskError("BAD_REQUEST", `nothing was erased, because ${text} names no object key. ${advice}`);
+}
+
 export function formatPlace(place: Place): string {
   return "blob" in place ? place.blob : `${place.bucket}/${place.name}`;
 }

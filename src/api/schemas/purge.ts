@@ -16,6 +16,8 @@ export interface PurgeAnswer {
   readonly nodes: number;
   /** Only for a key or a prefix: what it had just before the purge. */
   readonly versions?: PlaceContents;
+  /** The place has no versions, and its bucket neither exists nor is known to have been deleted. */
+  readonly no_such_bucket?: true;
   /** Only for a hash. False if it is neither banned nor stored. */
   readonly banned?: boolean;
 }

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from "node:http";
+import { ANONYMOUS } from "../../core/access-key.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { ANY_PREFIX } from "../../core/grants.ts";
 import { HEADER } from "../../dht/peer/protocol.ts";
@@ -20,6 +21,10 @@ export function authorize({ access, log }: BaseContext, req: IncomingMessage, gi
   const ofForm = typeof secret === "string" ? access.keyFor({ headers: { authorization: `Bearer ${secret}` } }) : null;
   noteForAudit(req, { action: "cask:Administer", key: (ofForm ?? access.keyFor(req))?.name, subject: name ?? uuid });
   if (access.isOperator(req, secret)) return;
+  const key = access.keyFor(req);
+  if (key && key.name !== ANONYMOUS && secret === undefined && req.headers[HEADER.secret] === undefined) {
+    throw new CaskError("FORBIDDEN", `this needs an admin key or the cluster secret, and ${key.name} is no admin key`);
+  }
   // without the query, in which somebody may have sent the secret
   log.warn(
     { path: pathOf(req), from: req.socket.remoteAddress },

@@ -1,7 +1,7 @@
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
-import { formatPlace, hintForEmpty, isPrefix, type Place, parsePlace } from "../../core/place.ts";
+import { formatPlace, hintForEmpty, isPrefix, type Place, parsePlace, parseUnaskedPlace } from "../../core/place.ts";
 import { type ErasePlan, type EraseResult, eraseFromBackup, planErasure } from "../backup/erasing/erase.ts";
 import type { Scope } from "../backup/erasing/scope.ts";
 import { type OpenOptions, openTarget } from "../backup/targets/open-target.ts";
@@ -14,12 +14,7 @@ interface EraseCommandOptions extends OpenOptions {
 }
 
 export async function runErase(terminal: Terminal, from: string, options: EraseCommandOptions): Promise<void> {
-  const place = parsePlace(options.place);
-  // That is what a script's "docs/$KEY" becomes if the variable is empty.
-  if (options.yes && "bucket" in place && options.place === `${place.bucket}/`) {
-    const advice = `To erase the whole bucket without a question, write ${place.bucket} without the slash`;
-    throw new CaskError("BAD_REQUEST", `nothing was erased, because ${options.place} names no object key. ${advice}`);
-  }
+  const place = options.yes ? parseUnaskedPlace(options.place) : parsePlace(options.place);
   const target = openTarget(from, options);
   const common = { target, place, clock: new SystemClock(), ...notesTo(terminal) };
   if (!options.yes) {

@@ -165,7 +165,7 @@ async function list(cask: Cask, terminal: Terminal): Promise<void> {
   const rows = all.keys.flatMap((key) => {
     const { name, created, ends } = key;
     const problem = key.isDisabled ? "disabled" : key.problem;
-    const more = [created?.slice(0, 10) ?? "in CASK_ACCESS_KEYS", problem ?? (ends ? `ends ${ends.slice(0, 10)}` : "")];
+    const more = [created?.slice(0, 10) ?? "in the settings", problem ?? (ends ? `ends ${ends.slice(0, 10)}` : "")];
     return permissionsOf(key).map(([right, places]) => [name, right, places.join(), ...more]);
   });
   await terminal.result(all, table([["NAME", "RIGHT", "BUCKETS", "ADDED", ""], ...rows]));

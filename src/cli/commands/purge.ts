@@ -7,7 +7,15 @@ import type { Cask } from "../../client/cask-on-node.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
-import { digestOfPlace, formatPlace, hintForEmpty, isPrefix, type Place, parsePlace } from "../../core/place.ts";
+import {
+  digestOfPlace,
+  formatPlace,
+  hintForEmpty,
+  isPrefix,
+  type Place,
+  parsePlace,
+  parseUnaskedPlace,
+} from "../../core/place.ts";
 import { quoted } from "../../core/printable.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -31,7 +39,7 @@ interface Progress {
 export async function purge(cask: Cask, terminal: Terminal, place: string | undefined, { all = false, yes = false }) {
   if (place !== undefined && all)
     throw new CaskError("BAD_REQUEST", "nothing was purged: give a place or --all, not both");
-  if (place !== undefined) return purgePlace(cask, terminal, parsePlace(place), yes);
+  if (place !== undefined) return purgePlace(cask, terminal, yes ? parseUnaskedPlace(place) : parsePlace(place), yes);
   // In a script, an unset variable must not turn the purge of one place into that of all buckets.
   if (!(all && yes) && (yes || !process.stdin.isTTY)) {
     throw new CaskError("BAD_REQUEST", "nothing was purged: name a place, or purge all buckets with --all --yes");
@@ -73,7 +81,7 @@ async function purgePlace(cask: Cask, terminal: Terminal, place: Place, yes: boo
     lines,
   );
   terminal.note(adviseOnBackups(place, answer));
-  if (!finished || (answer.versions?.noncurrent ?? 0) > 0) process.exitCode = 1;
+  if (!finished || answer.no_such_bucket || (answer.versions?.noncurrent ?? 0) > 0) process.exitCode = 1;
 }
 
 function withoutPlaces({ node, why }: Unerased): Unerased {
@@ -114,7 +122,11 @@ async function requestPurge(cask: Cask, place: Place): Promise<PurgeAnswer> {
   }
 }
 
-function describeOutcome(place: Place, { versions, banned }: PurgeAnswer, isFinished: boolean): string[] {
+function describeOutcome(
+  place: Place,
+  { versions, banned, no_such_bucket }: PurgeAnswer,
+  isFinished: boolean,
+): string[] {
   const name = formatPlace(place);
   const erased = (what: string) => (isFinished ? `erased ${what} from every drive` : `purged ${what}`);
   if ("blob" in place || !versions) {
@@ -125,6 +137,7 @@ function describeOutcome(place: Place, { versions, banned }: PurgeAnswer, isFini
     ];
   }
   const hint = versions.current + versions.noncurrent === 0 ? hintForEmpty(place) : null;
+  if (no_such_bucket) return [`NOT erased, because there is no bucket ${place.bucket}${hint ? `; ${hint}` : ""}`];
   const outcome =
     versions.deleted > 0 || versions.incomplete
       ? erased(`${countOf(versions, "deleted", "deleted or overwritten version")} of ${name}`)

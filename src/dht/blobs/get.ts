@@ -291,7 +291,7 @@ export class Get {
   private async holders(key: Key, view: ClusterView, signal?: AbortSignal): Promise<readonly LookupAnswer[]> {
     const result = await this.search(key, view, signal);
     if (result.found) return result.holders;
-    if (result.certain) throw new CaskError("NOT_FOUND", `${key} is not stored here`);
+    if (result.certain) throw new CaskError("NOT_FOUND", `the cluster does not have ${key}`);
     const why = view.joined
       ? `some nodes did not respond: ${result.unsure.join(", ")}`
       : "this node has not joined its neighbors yet";

@@ -74,7 +74,7 @@ test("adds, lists and removes access keys", async () => {
   expect(await cask("key add shop photos docs")).toMatch(/^added shop; its secret is shown only once: \S+\n\n# /);
   const list = await cask("key list");
   expect(list.split("\n")).toHaveLength(3);
-  expect(list).toMatch(/^boss +admin +\* +in CASK_ACCESS_KEYS$/m);
+  expect(list).toMatch(/^boss +admin +\* +in the settings$/m);
   expect(list).toMatch(/^shop +write +\w+,\w+ +\d{4}-\d\d-\d\d$/m);
   expect(await cask("key remove shop")).toBe("removed shop: no node accepts it any more");
   await expect(cask("key remove nobody")).rejects.toThrow("the access key nobody does not exist");

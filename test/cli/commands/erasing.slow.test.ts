@@ -68,6 +68,8 @@ test("cask purge erases all buckets for a script only with --all --yes", async (
   for (const flags of [[], ["--yes"], ["--all"]])
     await expect(cask("purge", ...flags)).rejects.toThrow("with --all --yes");
   await expect(cask("purge", "docs/", "--all", "--yes")).rejects.toThrow("not both");
+  await expect(cask("purge", "docs/", "--yes")).rejects.toThrow("names no object key");
+  expect(await cask("purge", "dcos/draft", "--yes")).toMatch(/there is no bucket dcos.*exit 1$/s);
   await cask("undelete", "docs/draft");
 });
 
@@ -75,7 +77,7 @@ test("cask purge warns that an erasure from the backup also removes what it has 
   await put("docs/env", "a secret");
   await put("docs/page", "a page");
   await cask("rm", "docs/env");
-  expect(await cask("purge", "docs/", "--yes")).toContain("also removes the current and noncurrent versions");
+  expect(await cask("purge", "docs", "--yes")).toContain("also removes the current and noncurrent versions");
   const ofOneKey = await cask("purge", "docs/env", "--yes");
   expect(ofOneKey).not.toContain("WARNING");
   expect(ofOneKey).toContain("unfinished multipart upload");

@@ -83,7 +83,7 @@ test("the files that MinIO has left, but only for the keys that they have", asyn
   await nodes.start();
   for (const name of ["old", "new"]) await putAndDelete(nodes, name);
 
-  for (const place of ["docs/old", "docs/", "--all"]) {
+  for (const place of ["docs/old", "docs", "--all"]) {
     expect(await nodes.run(`purge ${place} --yes`)).toMatch(/^purged .*NOT erased on \S+ MinIO's files in .*exit 1$/s);
   }
   expect(await nodes.run("purge docs/new --yes")).not.toContain("NOT erased");

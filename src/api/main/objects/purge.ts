@@ -26,11 +26,13 @@ async function purgeAll({ context }: ObjectExchange): Promise<PurgeAnswer> {
 }
 
 async function purgePlace({ context, res }: ObjectExchange, text: string): Promise<PurgeAnswer> {
-  const { placePurges } = context.objects;
+  const { placePurges, buckets } = context.objects;
   const place = parsePlace(text);
-  const answer = await ("blob" in place
+  const answer: PurgeAnswer = await ("blob" in place
     ? placePurges.purgeBlob(place.blob, closeSignal(res))
     : placePurges.purgeObjects(place));
   context.log.warn({}, `an operator purged ${formatPlace(place)}`);
-  return answer;
+  if ("blob" in place || answer.versions?.deleted !== 0) return answer;
+  const isKnown = buckets.exists(place.bucket) || buckets.deleted.named(place.bucket).length > 0;
+  return isKnown ? answer : { ...answer, no_such_bucket: true };
 }
