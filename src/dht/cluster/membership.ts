@@ -114,13 +114,18 @@ export class Membership {
     return { uuid: nodeInfo.uuid, baseUrl: nodeInfo.base_url, from, to: state };
   }
 
-  /** Returns whether the member or its address was new. It counts as dead until gossip reports it. */
-  heardOf({ uuid, base_url, store, replication, machine, mount_depth, bind_depth }: Neighbor, nowMs: number): boolean {
+  /**
+   * Returns whether the member or its address was new. It counts as dead until gossip reports it. A member that has
+   * answered itself has also said whether it has access keys, which counts even if gossip never reports it.
+   */
+  heardOf(neighbor: Neighbor & Partial<Pick<NodeInfo, "access_keys">>, nowMs: number): boolean {
+    const { uuid, base_url, store, replication, machine, mount_depth, bind_depth, access_keys = "" } = neighbor;
     const known = this.table.get(uuid);
     if (known) return this.learnAddress(known, base_url);
     if (this.hasForgotten(uuid)) return false;
     this.refuseBeyondBound(uuid);
-    this.table.set(uuid, notMet({ uuid, base_url, store, replication, machine, mount_depth, bind_depth }, nowMs));
+    const heard = { uuid, base_url, store, replication, machine, mount_depth, bind_depth, access_keys };
+    this.table.set(uuid, notMet(heard, nowMs));
     this.version++;
     return true;
   }

@@ -1,5 +1,5 @@
 import { type AccessKey, digestKeys, NO_KEYS } from "../../../src/core/access-key.ts";
-import { compareKeys } from "../../../src/dht/cluster/key-comparison.ts";
+import { announcedKeys, compareKeys } from "../../../src/dht/cluster/key-comparison.ts";
 import type { Member, MemberState } from "../../../src/dht/cluster/membership.ts";
 import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
 
@@ -22,17 +22,20 @@ describe("a node without access keys", () => {
     ["most nodes have some, but are down", [{ ...A, state: "dead" as const }, B, NONE]],
     ["the nodes with keys were stopped", [{ ...A, state: "left" as const }]],
     ["the only node that reports its keys has some", [A, OLD, OLD]],
+    ["only one of many nodes has some", [A, NONE, NONE, NONE]],
   ])("closes if %s", (_when, members) => {
     expect(compareKeys([NO_KEYS], members).closedBecause).toMatch(/^this node has no access keys, but http:\/\/a/);
   });
 
-  test.each([
-    ["no node has any", [NONE, OLD], 0],
-    ["keys are introduced on the first of three nodes", [A, NONE], 1],
-  ])("stays open if %s", (_when, members, notices) => {
-    const { closedBecause, differing } = compareKeys([NO_KEYS], members);
-    expect(closedBecause).toBeNull();
-    expect(differing.length).toEqual(notices);
+  test("stays open if no node has any", () => {
+    expect(compareKeys([NO_KEYS], [NONE, OLD])).toEqual({ closedBecause: null, differing: [] });
+  });
+
+  test("closes if it meets only a node that is closed, but the two don't keep each other closed", () => {
+    const closed = member("closed", announcedKeys(NO_KEYS, [A]));
+    expect(compareKeys([NO_KEYS], [closed, OLD]).closedBecause).toContain("other nodes have some");
+    expect(announcedKeys(NO_KEYS, [closed, OLD])).toBe(NO_KEYS);
+    expect(compareKeys(["aa"], [closed]).differing).toEqual([expect.stringContaining("has no access keys")]);
   });
 });
 
@@ -64,7 +67,6 @@ test("the digest depends on the secret and on each key, not on their order", () 
   for (const digest of digests) expect(digest.length).toBeLessThanOrEqual(2);
 });
 
-test("a node without a digest compares nothing, and a tie of four leaves a node open", () => {
+test("a node without a digest compares nothing", () => {
   expect(compareKeys([], [A])).toEqual({ closedBecause: null, differing: [] });
-  expect(compareKeys([NO_KEYS], [A, B, NONE, NONE]).closedBecause).toBeNull();
 });
