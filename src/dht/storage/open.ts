@@ -5,6 +5,7 @@ import type { Key } from "../../core/key.ts";
 import type { Random } from "../../core/random.ts";
 import type { Backend } from "./backend.ts";
 import { DiskBackend } from "./disk/disk-backend.ts";
+import type { FileSystem } from "./fs/file-system.ts";
 import { MemoryBackend } from "./memory.ts";
 import type { S3Location } from "./s3/client.ts";
 import type { S3Figures } from "./s3/usage.ts";
@@ -31,6 +32,7 @@ export interface OpenBackendOptions {
   readonly uuid: (assertNew: () => Promise<void>) => Promise<string>;
   readonly clock: Clock;
   readonly random: Random;
+  readonly files?: FileSystem;
   readonly compactionRate: RateLimit;
   /** Called with problems that an operator should know about, and that do not stop the node. */
   readonly onNotice: (message: string) => void;

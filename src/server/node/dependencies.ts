@@ -11,7 +11,7 @@ export interface NodeDependencies {
   readonly config: Config;
   readonly log: Logger;
   readonly logRing: LogRing;
-  /** The node must not continue: another one has the same UUID or the same prefix on S3. */
+  /** The node must not continue: another one has the same UUID or the same prefix on S3, or its folder is gone. */
   readonly onFatal: (error: CaskError) => void;
   readonly clock?: Clock;
   readonly random?: Random;

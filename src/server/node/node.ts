@@ -16,11 +16,12 @@ import type { Config } from "../../config/config.ts";
 import { DISK_THREADS_COUNT } from "../../config/config.ts";
 import { budgetOf } from "../../config/memory-setting.ts";
 import { readTakeover, TAKEOVER_FILE } from "../../config/minio/takeover-state.ts";
+import { foldersOf } from "../../config/node-folders.ts";
 import { summaryOf } from "../../config/summary.ts";
 import { BackgroundRates } from "../../core/async/background-rates.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { Worker } from "../../core/async/worker.ts";
-import { CaskError, hasCode } from "../../core/errors.ts";
+import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { HASH_POOL } from "../../core/hashing/hash-pool.ts";
 import { DAY_MS } from "../../core/limits.ts";
 import { memorySizes, setBudget } from "../../core/memory/budget.ts";
@@ -30,6 +31,7 @@ import { READS_PER_REPLICA } from "../../core/threads/read-limit.ts";
 import { BUILD } from "../../core/version.ts";
 import { Identity } from "../../dht/cluster/identity.ts";
 import { answeringChallenges } from "../../dht/peer/proof.ts";
+import { PinnedFolders } from "../../dht/storage/fs/pinned-folders.ts";
 import { type OpenedBackend, openBackend } from "../../dht/storage/open.ts";
 import { Keyring } from "../../model/encryption/keyring.ts";
 import type { MetadataStore } from "../../model/metadata/store/metadata-store.ts";
@@ -82,6 +84,12 @@ const ALONE_WAIT_MS = 60_000;
 /** A lone node waits this long between the steps of a resting scrub, and at least this long between two passes. */
 const ALONE_SCRUB_WAIT_MS = 600_000;
 
+/**
+ * A node whose drive was detached refuses all changes, and ends after this time unless the drive is back. Perhaps
+ * nothing would start it again. The node of one of several drives ends at once, because its supervisor does.
+ */
+const REMOUNT_GRACE_MS = 30_000;
+
 export interface CaskNode extends Supervisable {
   readonly uuid: string;
   /** `onListening` is called when all ports are bound. No S3 request is answered before it has resolved. */
@@ -107,11 +115,11 @@ export async function createNode(dependencies: NodeDependencies): Promise<CaskNo
       );
   }
   const machine = { ...(dependencies.machine ?? thisMachine), minioVolume: finished && volumeOf(finished) };
-  return withParts({ ...dependencies, machine }, async (parts) => {
+  return withParts({ ...dependencies, machine }, async (parts, folders) => {
     // `cask server` always has access keys, and its folders keep their group, because a container's user may change.
     if (!parts.machine.drive) await protectFolders(parts.config, parts.log);
     parts.objectLayer.objects.buckets.minioOrigin.isOnDrive = finished !== undefined;
-    return withServers(parts, finished && new MinioWatch(finished, parts));
+    return withServers(parts, folders, finished && new MinioWatch(finished, parts));
   });
 }
 
@@ -125,21 +133,26 @@ function sendThreadCountOf({ CASK_SEND_THREADS, CASK_MAX_PROCS }: NodeDependenci
 /** Opens the data folder and builds the parts. Releases the folder if that or `complete` fails. */
 export async function withParts<T>(
   dependencies: NodeDependencies,
-  complete: (parts: NodeParts) => T | Promise<T>,
+  complete: (parts: NodeParts, folders: PinnedFolders) => T | Promise<T>,
 ): Promise<T> {
   const { config, log, clock = new SystemClock(), random = new SystemRandom(), machine = thisMachine } = dependencies;
   const { rates = new BackgroundRates(config, clock), wiring = new Wiring() } = dependencies;
-  const all = { ...dependencies, clock, random, machine, rates, wiring };
+  const folders = new PinnedFolders(machine.fileSystem);
+  const all = { ...dependencies, clock, random, machine: { ...machine, fileSystem: folders.files }, rates, wiring };
   setBudget(budgetOf(config));
   HASH_POOL.maxThreads = Math.min(memorySizes().hashThreadCount, availableParallelism());
   SEND_THREADS.allow(sendThreadCountOf(config), log);
   // In a cluster, the pause of a late module would look like a slow node.
   if (config.CASK_GOSSIP_PORT !== "off") await loadClusterModules();
+  // The disk backend creates its own folder, and makes that durable.
+  const isStateWithBlobs = config.CASK_BACKEND === "disk" && config.CASK_STATE_DIR === config.CASK_DISK_BACKEND_ROOT;
+  if (!isStateWithBlobs) await makeStateFolder(all);
   const opened = await openBackend(config, {
     uuid: (assertNew) =>
       Identity.uuidOf({ stateFolder: config.CASK_STATE_DIR, configuredUuid: config.CASK_UUID, random }, assertNew),
     clock,
     random,
+    files: folders.files,
     compactionRate: rates.newLimit("CASK_REPAIR_RATE"),
     onNotice: (message) => log.warn({}, message),
     onLost: dependencies.onFatal,
@@ -147,16 +160,29 @@ export async function withParts<T>(
   });
   let metastore: MetadataStore | undefined;
   try {
+    if (config.CASK_BACKEND !== "memory") for (const folder of foldersOf(config)) await folders.pin(folder);
     metastore = await openMetadataStoreWithBallast(all, opened);
     const keyring = new Keyring(config.CASK_ENCRYPTION_KEYS);
     const needed = metastore.table.neededKeys(clock.wallMs(), (id) => keyring.stateOf(id) !== "missing");
     keyring.renew(config.CASK_ENCRYPTION_KEYS, needed.keys());
-    return await complete(await buildParts(all, opened, metastore));
+    return await complete(await buildParts(all, opened, metastore), folders);
   } catch (error) {
     await metastore?.close();
     await opened.backend.close();
+    await folders.close();
     throw error;
   }
+}
+
+async function makeStateFolder({ config, machine }: Required<NodeDependencies>): Promise<void> {
+  await machine.fileSystem.mkdir(config.CASK_STATE_DIR, { recursive: true }).catch((error: unknown) => {
+    const advice = "the process must be able to write to it, or set another CASK_STATE_DIR";
+    throw new CaskError(
+      "BAD_ROOT",
+      `cannot use the state folder ${config.CASK_STATE_DIR} (${messageOf(error)}): ${advice}`,
+      error,
+    );
+  });
 }
 
 /** Even to read, SQLite must create its write-ahead log if that is missing, as it is after a visit of `sqlite3`. */
@@ -173,7 +199,11 @@ async function openMetadataStoreWithBallast(
   }
 }
 
-async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined): Promise<CaskNode> {
+async function withServers(
+  built: NodeParts,
+  folders: PinnedFolders,
+  minioWatch: MinioWatch | undefined,
+): Promise<CaskNode> {
   const onKeysChange = (): void => {
     servers.dashboard.stop(); // its viewers are checked when they reconnect
     built.objectLayer.objects.feed.recheck();
@@ -211,6 +241,8 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
     uuid: built.replicas.identity.uuid,
     async start(onListening) {
       const ports = await start(parts, servers);
+      const graceMs = built.machine.address ? 0 : REMOUNT_GRACE_MS;
+      void folders.lost(built.clock, graceMs).then((error) => error && built.onFatal(error));
       await onListening?.();
       servers.releaseS3();
       return ports;
@@ -240,6 +272,7 @@ async function withServers(built: NodeParts, minioWatch: MinioWatch | undefined)
       parts.blobCounter.stop();
       await stopParts(parts, () => stopServers(servers));
       await parts.auditFile?.stop();
+      await folders.close();
     },
   };
 }

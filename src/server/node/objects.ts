@@ -1,4 +1,3 @@
-import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { type StepResult, Worker } from "../../core/async/worker.ts";
@@ -38,7 +37,6 @@ export async function openMetadataStore(dependencies: Required<NodeDependencies>
   const { config, wiring, clock, random, log } = dependencies;
   const options = { hooks: wiring.metastore, clock, random, log };
   if (config.CASK_BACKEND === "memory") return MetadataStore.open({ path: ":memory:", ...options });
-  await mkdir(config.CASK_STATE_DIR, { recursive: true });
   const metastore = await MetadataStore.open({ path: join(config.CASK_STATE_DIR, "files.sqlite"), ...options });
   await metastore.records.verifyAtStart(metastore.table.checkRecords(), metastore.pacer());
   return metastore;

@@ -19,7 +19,11 @@ export async function withOfflineNode(
 ): Promise<void> {
   const config = { ...given.config, CASK_GOSSIP_PORT: "off", CASK_WRITE_QUORUM: 1, CASK_CACHE_BYTES: 0 } as const;
   const dependencies = { ...given, config, logRing: new LogRing(), onFatal: () => undefined };
-  const parts = await withParts(dependencies, (built) => ({ ...built, workers: [] }));
+  const { folders, ...parts } = await withParts(dependencies, (built, pinned) => ({
+    ...built,
+    workers: [],
+    folders: pinned,
+  }));
   try {
     await startParts(parts, async () => {
       // These rounds complete a new metadata database.
@@ -29,5 +33,6 @@ export async function withOfflineNode(
   } finally {
     // "stopped" in the log would alarm the operator, whose server is about to start.
     await stopParts({ ...parts, log: silentLogger() }, async () => undefined);
+    await folders.close();
   }
 }

@@ -12,6 +12,7 @@ import { withSourceLines } from "../../core/runtime/stack-traces.ts";
 import { shareWarnings } from "../../core/system/network-share.ts";
 import { RefusedAsDuplicate } from "../../dht/cluster/duplicate-marker.ts";
 import { siblingThreadCount } from "../../dht/storage/disk/sibling-calls.ts";
+import { FolderGone } from "../../dht/storage/fs/pinned-folders.ts";
 import { EXIT, exitCodeOfRefusal } from "./exit-codes.ts";
 import { type Machine, thisMachine } from "./machine.ts";
 import { fitHeap, fitProcess } from "./memory.ts";
@@ -81,7 +82,7 @@ async function main({
     logRing,
     onFatal: (error) => {
       log.fatal({}, error.message);
-      void stopAndExit(EXIT.refused);
+      void stopAndExit(error instanceof FolderGone ? EXIT.failed : EXIT.refused);
     },
   });
   for (const signal of ["SIGTERM", "SIGINT"] as const) {

@@ -11,7 +11,7 @@ afterAll(() => folders.removeAll());
 
 describe("a state file", () => {
   const setUp = async () => {
-    const folder = path.join(await folders.make(), "deep", "inside");
+    const folder = await folders.make();
     return { folder, file: new StateFile(folder, "state.json"), name: path.join(folder, "state.json") };
   };
 
@@ -38,6 +38,12 @@ describe("a state file", () => {
     await writeFile(name, later);
     const message = expect.stringMatching(/state\.json was written by a newer version of cask \(format 2/);
     await expect(file.read()).rejects.toMatchObject({ code: "BAD_ROOT", message });
+  });
+
+  test("does not create its folder, which may be that of a detached drive", async () => {
+    const missing = path.join(await folders.make(), "missing");
+    await expect(new StateFile(missing, "state.json").write({})).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+    expect(existsSync(missing)).toBe(false);
   });
 
   test("holds the last of many concurrent writes", async () => {

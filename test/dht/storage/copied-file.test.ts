@@ -34,8 +34,8 @@ it("does not bring back a file that an operator has deleted", async () => {
   expect(await file.read()).toBeNull();
 });
 
-it("writes the format that older versions read, into a folder that it makes", async () => {
-  const folder = join(await folders.make(), "a/b");
+it("writes the format that older versions read", async () => {
+  const folder = await folders.make();
   await new StateFile(folder, "a.json").write(["x"]);
   expect(await readFile(join(folder, "a.json"), "utf8")).toBe('[\n  "format 1",\n  "x"\n]\n');
 });
@@ -51,8 +51,8 @@ it.each(["null", "1"])("reads its copy if it has only %s", async (text) => {
 it("keeps the cause of a failure, and writes one content after the other", async () => {
   const steps = new Steps();
   const cause = systemError("EIO");
-  const file = new StateFile("/data", "a", stub(steps.slow({ mkdir: cause, readFile: cause })));
-  expect(await steps.of(() => Promise.allSettled([file.write({}), file.write({})]))).toBe("mkdir mkdir");
+  const file = new StateFile("/data", "a", stub(steps.slow({ open: cause, readFile: cause })));
+  expect(await steps.of(() => Promise.allSettled([file.write({}), file.write({})]))).toBe("open open");
   expect(steps.result).toMatchObject(Array(2).fill({ reason: { code: "STORAGE_FAILED", cause } }));
   await expect(file.read()).rejects.toMatchObject({ code: "BAD_ROOT", cause });
   steps.answer("readFile", "{");

@@ -88,12 +88,8 @@ const REPLACED = `open writeFile sync close rename ${SYNCED}`;
 
 test.each<[string, (files: FileSystem) => Promise<unknown>, string]>([
   ["a marker", (files) => makeEmpty(files, "/data/a"), `open close ${SYNCED}`],
-  ["a state file", (files) => new StateFile("/data", "a", files).write({}), `mkdir ${REPLACED} ${REPLACED}`],
-  [
-    "a state file without its copy",
-    (files) => new StateFile("/data", "a", files).write({}, false),
-    `mkdir ${REPLACED}`,
-  ],
+  ["a state file", (files) => new StateFile("/data", "a", files).write({}), `${REPLACED} ${REPLACED}`],
+  ["a state file without its copy", (files) => new StateFile("/data", "a", files).write({}, false), `${REPLACED}`],
   ["a state file that was read", (files) => new StateFile("/data", "a", files).read(), `readFile ${SYNCED}`],
   ["cask.json", (files) => writeSettings(files, layout, stub({})), `${REPLACED} ${REPLACED}`],
   ["a replica in quarantine", (files) => new Quarantine(files, layout, random).take(KEY, "a"), `rename ${SYNCED}`],

@@ -7,7 +7,10 @@ import { assertKnownFormat } from "./volume-record.ts";
 /** Files without a format have the first one. Older versions of cask ignore it. */
 const FORMAT = 1;
 
-/** A small JSON file that survives a crash with its old or its new content, and damage to one copy. */
+/**
+ * A small JSON file that survives a crash with its old or its new content, and damage to one copy. It never creates
+ * its folder, which may be missing because its drive was detached.
+ */
 export class StateFile {
   private readonly file: string;
   private readonly files: FileSystem;
@@ -75,9 +78,7 @@ export class StateFile {
   }
 
   private async replace(text: string, copies: boolean): Promise<void> {
-    const folder = path.dirname(this.file);
     try {
-      await this.files.mkdir(folder, { recursive: true });
       await writeCopied(this.files, this.file, text, copies);
     } catch (error) {
       throw new CaskError("STORAGE_FAILED", `cannot write ${this.file}`, error);

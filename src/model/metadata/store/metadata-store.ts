@@ -1,4 +1,6 @@
+import { type Stats, statSync } from "node:fs";
 import { rename } from "node:fs/promises";
+import { dirname } from "node:path";
 import type { Clock } from "../../../core/async/clock.ts";
 import { withTimeout } from "../../../core/async/deadlines.ts";
 import { patient } from "../../../core/async/patient-clock.ts";
@@ -16,6 +18,7 @@ import {
   type Vector,
   type VersionRecord,
 } from "../../../dht/peer/replication-protocol.ts";
+import { isSameFile } from "../../../dht/storage/fs/pinned-folders.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
 import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import { Backlog, type BacklogSizes, beginsBacklog, endedEarly } from "./backlog/backlog.ts";
@@ -100,6 +103,8 @@ export class MetadataStore {
   private readonly recent = new LookupCache();
   private writer: TableWriter;
   private readonly walIndex: WalIndex | undefined;
+  /** The folder of the database file, as it was at the start. */
+  private readonly folder: Stats | undefined;
   /** For each long read that is running, the function that ends it and closes its connection. */
   private readonly snapshots = new Set<() => void>();
   private readonly readers: Readers = {
@@ -126,6 +131,7 @@ export class MetadataStore {
     this.writer = writer ? this.guarded(writer) : this.afterBacklog(this.recent.watching(writerInPlace(table)));
     this.backlog = new Backlog(this, (end) => this.noteBacklog(end), options.backlogSizes);
     this.walIndex = walIndex;
+    this.folder = walIndex && folderOf(options.path);
   }
 
   static async open(options: MetadataStoreOptions): Promise<MetadataStore> {
@@ -215,6 +221,8 @@ export class MetadataStore {
     const isDeleted = this.table.isMissing();
     const { walIndex } = this;
     if (this.repairing || !walIndex || !(isDeleted || hasOthers)) return;
+    // Without its drive, the path leads to the bare mount point. Changes there would be gone after the remount.
+    if (!isSameFile(folderOf(path), this.folder)) return;
     const repair = async () => {
       const remedy = isDeleted
         ? "restoring it from the file that is still open. Find out what deleted it"
@@ -554,5 +562,14 @@ function hasTables(path: string): boolean {
     return false;
   } finally {
     table?.close();
+  }
+}
+
+/** Undefined if the folder of the file is missing or unreadable. */
+function folderOf(file: string): Stats | undefined {
+  try {
+    return statSync(dirname(file));
+  } catch (_missingOrUnreadable) {
+    return undefined;
   }
 }
