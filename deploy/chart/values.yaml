@@ -38,7 +38,7 @@ existingSecret: ""
 # True: there are no keys, and everybody who reaches a node may read and write.
 open: false
 
-# More CASK_* variables. They win over those of the chart. With IPv6, set CASK_HOST: "::".
+# More CASK_* variables. They win over those of the chart.
 settings: {}
 # As in a pod, such as { name: CASK_ENCRYPTION_KEYS, valueFrom: { secretKeyRef: { name: my-keys, key: cask } } }.
 extraEnv: []

@@ -3,7 +3,6 @@
 #   kubectl create secret generic cask --from-literal=cluster-secret="$(openssl rand -hex 24)" \
 #     --from-literal=access-keys="admin:$(openssl rand -hex 24):admin"
 #   kubectl apply -k deploy/kubernetes
-# In a cluster with IPv6, the overlay must also set CASK_HOST to "::", which is both IPv6 and IPv4.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [cask.yaml]

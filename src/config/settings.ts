@@ -1,5 +1,6 @@
 import type { CleanedEnv, CleanedEnvAccessors } from "envalid";
 import { KIB } from "../core/limits.ts";
+import { allInterfaces } from "../core/system/addresses.ts";
 import * as v from "./validators.ts";
 
 /** Larger blobs are always files, whatever the setting. */
@@ -19,7 +20,7 @@ export const SETTINGS = {
     desc: "The main port, for the console and the HTTP API; 0 takes any free port",
   }),
   CASK_HOST: v.text({
-    default: "0.0.0.0",
+    default: allInterfaces(),
     shown: "all interfaces",
     example: "127.0.0.1",
     desc: "Address to listen on",

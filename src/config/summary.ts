@@ -1,5 +1,6 @@
 import { ANONYMOUS } from "../core/access-key.ts";
 import { formatCount } from "../core/format.ts";
+import { isLoopback } from "../core/system/addresses.ts";
 import { ALL_NODES } from "../dht/peer/protocol.ts";
 import type { Config } from "./config.ts";
 
@@ -29,7 +30,7 @@ function describeReplicas({ replication, writeQuorum }: Replication): string {
 function describeAccess(config: Config): string {
   const { CASK_HOST: host, CASK_S3_API_HOST: s3Host = host, CASK_ACCESS_KEYS: keys } = config;
   const hosts = config.CASK_S3_API_PORT === undefined ? [host] : [host, s3Host];
-  const isLocal = hosts.every((each) => /^(127\.|::1$|localhost$)/.test(each));
+  const isLocal = hosts.every(isLoopback);
   const who = isLocal ? "Only this machine can connect" : "Other machines can connect";
   if (keys.length === 0) return `${who}, and everybody may read and write without an access key`;
   const anonymous = keys.find(({ name }) => name === ANONYMOUS);

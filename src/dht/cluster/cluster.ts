@@ -9,7 +9,7 @@ import type { Peer, RemotePeer } from "../peer/peer.ts";
 import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo, type RemovalRecords } from "../peer/protocol.ts";
 import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
 import { disagreementsOf } from "./disagreements.ts";
-import { compareKeys, type KeyComparison } from "./key-comparison.ts";
+import { announcedKeys, compareKeys, type KeyComparison } from "./key-comparison.ts";
 import type { KnownCluster } from "./known-members.ts";
 import {
   isLive,
@@ -88,6 +88,8 @@ export interface ClusterOptions extends ClusterHooks, Services {
 
 /** Owns the list of members and the view of the cluster that requests work with. */
 export class Cluster {
+  /** The announced gossip address. It follows the address of this node's name. */
+  gossipAddress: string;
   private spread: number | undefined;
   private readonly options: ClusterOptions;
   private readonly membership: Membership;
@@ -113,6 +115,7 @@ export class Cluster {
 
   constructor(options: ClusterOptions) {
     this.options = options;
+    this.gossipAddress = options.self.gossip_address;
     this.hasNeighbors = options.hasNeighbors || options.awaitsPeers === true;
     this.membersHaveData = options.known.haveData ?? false;
     this.otherClusters = new OtherClusters(options.clock);
@@ -269,6 +272,7 @@ export class Cluster {
       ...(closedBecause === null ? [] : [closedBecause]),
       ...this.spaceWarnings(),
       ...this.versionWarnings(),
+      ...this.addressWarnings(),
     ]);
     const stable = [ringDigest, this.replication, this.maxReplication, ...disagreements].join(" ");
     if (stable !== this.stable.what) this.stable = { what: stable, sinceMs: nowMs };
@@ -305,6 +309,17 @@ export class Cluster {
     return tooOld.map(({ nodeInfo }) => describeTooOld(nodeInfo.base_url, nodeInfo.version));
   }
 
+  /** The containers of one service share their settings. A member that is down may have been replaced by this node. */
+  private addressWarnings(): string[] {
+    const isShared = this.members().some(
+      ({ state, nodeInfo }) => state === "alive" && nodeInfo.base_url === this.baseUrl,
+    );
+    const advice = "give each node a CASK_BASE_URL that leads only to itself";
+    return isShared
+      ? [`another node has the address ${this.baseUrl} too, so requests between nodes fail: ${advice}`]
+      : [];
+  }
+
   private compareKeys(): KeyComparison {
     return compareKeys(this.options.accessKeys ?? [], this.membership.all());
   }
@@ -313,6 +328,7 @@ export class Cluster {
     return {
       ...this.options.self,
       ...this.options.state(),
+      gossip_address: this.gossipAddress,
       has_data: this.membersHaveData || this.options.hasData(),
       joined: this.joined,
       replication: this.announced.replication,
@@ -320,7 +336,7 @@ export class Cluster {
       least_replicas: this.leastReplicas,
       max_replication: this.announced.maxReplication,
       placement: this.placements.reported,
-      access_keys: this.options.accessKeys?.[0] ?? "",
+      access_keys: announcedKeys(this.options.accessKeys?.[0] ?? "", this.membership.all()),
       spread: this.spread,
       removals: this.membership.removals.records,
       seeds: this.options.seeds ?? [],

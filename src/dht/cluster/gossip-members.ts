@@ -195,7 +195,12 @@ export class GossipMembers {
   private handleDuplicateUuid(nodeInfo: NodeInfo): void {
     const { cluster, heartbeat, log } = this.options;
     if (nodeInfo.uuid !== cluster.uuid) {
-      log.warn({}, `two nodes have the UUID ${nodeInfo.uuid}, one of them at ${nodeInfo.base_url}`);
+      const { uuid, base_url: url, store } = nodeInfo;
+      // A copy has the same volume too, but the handshake finds that out, and stops it.
+      const isSameVolume = store !== "" && cluster.member(uuid)?.nodeInfo.store === store;
+      if (isSameVolume)
+        log.info({}, `node ${uuid} at ${url} has a new address, which counts once its former one is silent`);
+      else log.warn({}, `two nodes have the UUID ${uuid}, one of them at ${url}`);
       return;
     }
     heartbeat.meet(nodeInfo.base_url).catch((error: unknown) => log.debug({ err: error }, messageOf(error)));

@@ -1,3 +1,4 @@
+import { hostIn } from "../../core/system/addresses.ts";
 import { baseUrlOf } from "../peer/protocol.ts";
 
 export const readBaseUrl = (text: string): string => {
@@ -35,3 +36,7 @@ export const readHostPort = (text: string): { readonly host: string; readonly po
   if (neighbor.kind !== "gossip") throw new Error("expected host:port");
   return { host: neighbor.host, port: neighbor.port };
 };
+
+export function hostOfNeighbor(address: NeighborAddress): string {
+  return address.kind === "url" ? hostIn(address.url) : address.host;
+}

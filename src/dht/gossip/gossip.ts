@@ -121,6 +121,13 @@ export class Gossip {
     this.schedule();
   }
 
+  /** Announces another address. Members take it once the former one has stopped answering, as after a restart. */
+  moveTo(endpoint: Endpoint): void {
+    const { swim, clock } = this.options;
+    this.carryOut(swim.moveTo(endpoint, clock.nowMs()));
+    this.schedule();
+  }
+
   packet(bytes: Uint8Array, from: Endpoint): void {
     if (this.stopping.signal.aborted) return;
     const { swim, encryption, clock } = this.options;

@@ -1,6 +1,5 @@
 /** MinIO's distributed command line, such as `http://host{1...4}/data{1...2}`, which is the same on each machine. */
 
-import { networkInterfaces } from "node:os";
 import type { Environment } from "../../config/config.ts";
 import { expanded } from "../../config/minio/folder.ts";
 import { isSet, type ServerCommand, settingOf } from "../../config/minio/translation.ts";
@@ -10,8 +9,9 @@ import { FIRST_PORTS } from "../../config/start-defaults.ts";
 import { cannotStartYet } from "../../config/transient-refusal.ts";
 import { MEMBERS_MAX_COUNT } from "../../core/limits.ts";
 import type { Services } from "../../core/services.ts";
-import { resolveHost } from "../../dht/gossip/own-endpoint.ts";
-import { addrOf, hostOf } from "../../dht/gossip/wire/endpoint.ts";
+import { ALL_INTERFACES, isLoopback } from "../../core/system/addresses.ts";
+import { interfaceAddresses, loopbackProblem, resolveHost } from "../../dht/gossip/own-endpoint.ts";
+import { hostOf } from "../../dht/gossip/wire/endpoint.ts";
 import { parsePort } from "./planner.ts";
 
 const RESOLVE_EVERY_MS = 1_000;
@@ -19,8 +19,6 @@ const WARN_EVERY_MS = 60_000;
 
 /** What systemd's resolver answers for the machine's own name while no interface has an address. */
 const WITHOUT_ADDRESS = "127.0.0.2";
-
-const ALL_INTERFACES = ["::", "0.0.0.0"];
 
 interface Host {
   readonly scheme: string;
@@ -212,32 +210,26 @@ async function lookForSelf(
   const isAllLocal = resolved.every(({ addresses }) => addresses.length > 0 && addresses.every(isLoopback));
   if (own.addresses[0] === WITHOUT_ADDRESS && own.host.name !== WITHOUT_ADDRESS && !isAllLocal)
     return { awaited: `${own.host.name} to resolve to an address other than ${WITHOUT_ADDRESS}` };
-  if (resolved.some(({ addresses }) => !addresses.every(isLoopback))) refuseLoopback(line, own.host, own.addresses);
+  const allAddresses = resolved.flatMap(({ addresses }) => addresses);
+  if (!allAddresses.every(isLoopback)) refuseLoopback(line, own, allAddresses);
   return { host: own.host };
 }
 
-/** Debian, for one, resolves a machine's own name to 127.0.1.1, which gossip would announce to the others. */
-function refuseLoopback({ env, pages }: ServerCommand, { name }: Host, [address = ""]: readonly string[]): void {
+/** Refuses before anything is written what the nodes would refuse at their start. */
+function refuseLoopback(
+  { env, pages }: ServerCommand,
+  own: { readonly host: Host; readonly addresses: readonly string[] },
+  allAddresses: readonly string[],
+): void {
+  const { name } = own.host;
   const listensAt = env["CASK_HOST"]?.trim() || pages.host || "::";
   if (isLoopback(listensAt))
     throw cannotStart("the other machines need the main port (--console-address): don't bind it to a loopback address");
-  if (!isLoopback(address) || ![...ALL_INTERFACES, name].includes(listensAt) || isSet(env, "CASK_GOSSIP_ADVERTISE"))
-    return;
-  throw cannotStart(
-    `${name} resolves to ${address} here, which other machines can't reach. Correct /etc/hosts, or set CASK_GOSSIP_ADVERTISE`,
-  );
-}
-
-function isLoopback(address: string): boolean {
-  return /^(127\.|::1$|localhost$)/.test(address);
+  if (![...ALL_INTERFACES, name].includes(listensAt) || isSet(env, "CASK_GOSSIP_ADVERTISE")) return;
+  const problem = loopbackProblem(name, own.addresses[0] ?? "", allAddresses);
+  if (problem) throw cannotStart(problem);
 }
 
 async function addressesOf(name: string): Promise<string[]> {
   return (await resolveHost(name.replace(/^\[|\]$/g, "")).catch(() => [])).map(hostOf);
-}
-
-function interfaceAddresses(): string[] {
-  return Object.values(networkInterfaces())
-    .flatMap((list = []) => list.flatMap(({ address }) => addrOf(address) ?? []))
-    .map(hostOf);
 }

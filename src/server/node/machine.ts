@@ -3,8 +3,10 @@ import type { StartCommands } from "../../api/schemas/status.ts";
 import type { Config } from "../../config/config.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import type { Random } from "../../core/random.ts";
+import { hostOfNeighbor } from "../../dht/cluster/neighbor-address.ts";
 import { NetTransport } from "../../dht/gossip/net-transport.ts";
-import { ownEndpoint } from "../../dht/gossip/own-endpoint.ts";
+import { betterEndpoint, ownEndpoint } from "../../dht/gossip/own-endpoint.ts";
+import type { Endpoint } from "../../dht/gossip/wire/messages.ts";
 import { GoPeer } from "../../dht/peer/go-peer.ts";
 import { HttpPeer } from "../../dht/peer/http-peer.ts";
 import { NodeClient } from "../../dht/peer/node-client.ts";
@@ -65,8 +67,9 @@ async function bindGossipPort(config: Config) {
   const transport = new NetTransport({ host, port: config.CASK_GOSSIP_PORT });
   const bound = await transport.start();
   try {
-    const endpoint = await ownEndpoint({ advertise, host, port: bound, baseUrl });
-    return { transport, endpoint };
+    const own = { advertise, host, port: bound, baseUrl, neighborHosts: config.CASK_NEIGHBORS.map(hostOfNeighbor) };
+    const endpoint = await ownEndpoint(own);
+    return { transport, endpoint, betterEndpoint: (announced: Endpoint) => betterEndpoint(own, announced) };
   } catch (error) {
     await transport.stop();
     throw error;

@@ -214,7 +214,8 @@ async function buildGossip(
   const { Gossip } = await import("../../dht/gossip/gossip.ts"); // a lone node never loads it
   const gossip = new Gossip({
     name: cluster.uuid,
-    ...port,
+    transport: port.transport,
+    endpoint: port.endpoint,
     profile,
     encryption,
     secrets: secretsOf(config),
@@ -243,6 +244,7 @@ async function buildGossip(
     // Without encryption, gossip would show the secret to whoever is at a guessed port.
     gossipPortOffset: encryption === "true" ? port.endpoint.port - portOf(config.CASK_BASE_URL) : undefined,
     resolve: resolveHost,
+    betterEndpoint: port.betterEndpoint,
     clock,
     log,
   });

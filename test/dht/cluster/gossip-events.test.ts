@@ -93,6 +93,14 @@ test("foreign members are logged once, and so are conflicts", async () => {
   expect(log.error.mock.calls.length).toBe(1);
 });
 
+test("a member that announces its volume at another address is not called a duplicate", async () => {
+  const { cluster, log, notify } = setUp();
+  cluster.member.mockReturnValue({ nodeInfo: { store: "v" } });
+  await notify("conflict", { uuid: "b", store: "v" });
+  expect(log.warn.mock.calls).toEqual([]);
+  expect(log.info.mock.calls).toEqual([[{}, expect.stringContaining("has a new address")]]);
+});
+
 test.each([
   ["alive", "1", 2],
   ["dead", "1", 1],

@@ -35,9 +35,15 @@ function setUp(seeds: string, meet: Meet, addresses: Record<string, readonly str
   const tried = new Map<string, number[]>();
   const note = (what: string) => void tried.set(what, [...(tried.get(what) ?? []), clock.nowMs()]);
   const met: string[] = [];
+  const betterEndpoint = jest.fn(async (): Promise<Endpoint | null> => null);
+  const moveTo = jest.fn();
   const join = new Join({
+    betterEndpoint,
+    gossipPortOffset: 7946 - 8080,
     seeds: readNeighbors(seeds),
     cluster: {
+      baseUrl: "http://a",
+      gossipAddress: OWN,
       members: () => members,
       noteMeeting: () => void met.push("met"),
       noteNoNeighbors: async (hasWaited) => void met.push(hasWaited ? "alone for long" : "alone"),
@@ -58,9 +64,10 @@ function setUp(seeds: string, meet: Meet, addresses: Record<string, readonly str
       },
       own: () => memberAt(OWN),
       members: () => gossipMembers,
+      moveTo,
     },
     gossipMembers: { introduced: async () => undefined, announce: () => undefined },
-    resolve: async (host) => (addresses[host] ?? [host]).map((ip) => addrOf(ip) as Uint8Array),
+    resolve: async (host) => (addresses[host] ?? [host]).flatMap((ip) => addrOf(ip) ?? []),
     clock,
     log: { ...silentLogger(), warn: (_fields, message) => void warnings.push(message) } as Logger,
   });
@@ -74,7 +81,17 @@ function setUp(seeds: string, meet: Meet, addresses: Record<string, readonly str
     const nodeInfo = nodeInfoOf(uuid, { base_url });
     members.splice(0, members.length, { nodeInfo, state, stateSinceMs: 0, isMet: true, knownStore: "" });
   };
-  return { join, pass, see, tried: (what: string) => tried.get(what) ?? [], warnings, met, gossipMembers };
+  return {
+    join,
+    pass,
+    see,
+    tried: (what: string) => tried.get(what) ?? [],
+    warnings,
+    met,
+    gossipMembers,
+    betterEndpoint,
+    moveTo,
+  };
 }
 
 test("reports whether former members were tried, which a node without neighbors waits for", async () => {
@@ -184,6 +201,69 @@ describe("a host name that resolves to all nodes, such as a Kubernetes headless 
   });
 });
 
+describe("a URL whose name stands for several nodes", () => {
+  const STORE = "http://store:8080";
+  const onlyAt = (url: string) => (at: string) => ([url, good.gossip_address].includes(at) ? good : null);
+
+  test.each([STORE, "http://10.9.9.9:8080"])("does not make a node alone if %s leads only to itself", async (url) => {
+    const { pass, tried, met, warnings } = setUp(url, () => null, { store: ["10.0.0.9"] });
+    await pass(60_000);
+    expect(met).toEqual([]);
+    expect(tried(url)).toHaveLength(6);
+    expect(warnings).toEqual([expect.stringContaining("leads only to this node")]);
+  });
+
+  test.each([
+    [STORE, "http://10.0.0.2:8080"],
+    ["http://a", "http://10.0.0.2:80"],
+  ])("is tried at its other addresses if %s leads to this node", async (url, other) => {
+    const both = ["10.0.0.9", "10.0.0.2"];
+    const { pass, met } = setUp(url, onlyAt(other), { store: both, a: both });
+    await pass(SEED_RETRY_MS);
+    expect(met).toEqual(["met"]);
+  });
+
+  test("is tried by gossip with TLS, whose certificate has no addresses", async () => {
+    const { pass, tried, met } = setUp("https://store:8080", () => null, { store: ["10.0.0.9", "10.0.0.2"] });
+    await pass(SEED_RETRY_MS);
+    expect(tried("10.0.0.2:7946")).toEqual([0]);
+    expect(met).toEqual(["met"]);
+  });
+
+  test.each([
+    [STORE, "http://10.0.0.3:8080"],
+    ["store:7946", "10.0.0.3:7946"],
+  ])("%s is tried at an address that it gets after this node has joined", async (seed, later) => {
+    const addresses = { store: ["10.0.0.9", "10.0.0.2"] };
+    const { pass, tried, gossipMembers } = setUp(seed, () => good, addresses);
+    gossipMembers.push(memberAt(good.gossip_address));
+    await pass(60_000);
+    expect(tried("10.0.0.2:7946")).toHaveLength(1);
+    addresses.store.push("10.0.0.3");
+    await pass(SEED_RETRY_MAX_MS);
+    expect(tried(later)).toHaveLength(1);
+  });
+});
+
+test.each(["127.0.1.1:7946", OWN])(
+  "a node on another machine that announces %s is not joined",
+  async (gossip_address) => {
+    const { pass, met, warnings } = setUp("http://b", () => ({ ...good, gossip_address }), { b: ["10.0.0.2"] });
+    await pass(20_000);
+    expect(met).toEqual([]);
+    expect(warnings).not.toEqual([]);
+  },
+);
+
+test("gossip follows the address of this node's name", async () => {
+  const { pass, betterEndpoint, moveTo } = setUp("", () => down);
+  await pass(60_000);
+  const { endpoint } = memberAt("10.0.0.8:7946");
+  betterEndpoint.mockResolvedValueOnce(endpoint);
+  await pass(SEED_RETRY_MAX_MS);
+  expect(moveTo.mock.calls).toEqual([[endpoint]]);
+});
+
 test("a seed that is this node is not retried", async () => {
   const { pass, tried } = setUp("http://a", () => null);
   await pass(100_000);
@@ -262,8 +342,8 @@ describe("after a network partition", () => {
   }, 60_000);
 });
 
-test("a node whose only neighbor is itself has none", async () => {
-  const { pass, met } = setUp("http://self:8080", () => null);
+test("a node whose only neighbor is its own base URL has none", async () => {
+  const { pass, met } = setUp("http://a", () => null);
   await pass(SEED_RETRY_MAX_MS + 1_000);
   expect(new Set(met)).toEqual(new Set(["alone"]));
   await pass(2_000);
@@ -299,7 +379,17 @@ test("four dead members are tried every 5 s, in turns", async () => {
   const clock = new ManualClock();
   const meet = jest.fn().mockRejectedValue(down);
   const members = () => [..."abcde"].map((base_url) => ({ state: "dead", nodeInfo: { base_url } }));
-  const join = new Join(stub({ seeds: [], cluster: { members }, heartbeat: { meet }, clock, log: spyLog() }));
+  const join = new Join(
+    stub({
+      seeds: [],
+      cluster: { members },
+      heartbeat: { meet },
+      gossip: { own: () => memberAt(OWN) },
+      betterEndpoint: async () => null,
+      clock,
+      log: spyLog(),
+    }),
+  );
   for (const [ms, urls] of [
     [0, "abcd"],
     [4_999, ""],
@@ -316,7 +406,7 @@ test.each(["seed", "dead member", "operator"])(
   "joining (%s) passes its abort signal to gossip, and ends after the introductions",
   async (way) => {
     const introduced = Promise.withResolvers<void>();
-    const gossip = { join: jest.fn(), own: () => memberAt(OWN) };
+    const gossip = { join: jest.fn(), own: () => memberAt(OWN), members: () => [memberAt(good.gossip_address)] };
     const announce = jest.fn();
     const address = { kind: "url", url: "http://b" } as const;
     const { endpoint } = memberAt(good.gossip_address);
@@ -328,6 +418,7 @@ test.each(["seed", "dead member", "operator"])(
         gossip,
         gossipMembers: { introduced: () => introduced.promise, announce },
         resolve: async () => [endpoint.addr],
+        betterEndpoint: async () => null,
         clock: new ManualClock(),
       }),
     );

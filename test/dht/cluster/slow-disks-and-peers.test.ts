@@ -147,7 +147,7 @@ describe("joining", () => {
       ...parts,
       gossip,
       gossipMembers,
-      join: new Join(stub({ ...parts, seeds, gossip, gossipMembers, resolve })),
+      join: new Join(stub({ ...parts, seeds, gossip, gossipMembers, resolve, betterEndpoint: async () => null })),
     };
   }
 

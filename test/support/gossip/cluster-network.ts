@@ -131,8 +131,17 @@ export class ClusterNetwork {
       log,
     });
     const seeds = (options.seeds ?? []).map(addressOf);
-    const resolve = async (host: string) => [addrOf(host) as Uint8Array];
-    const join = new Join({ seeds, cluster, heartbeat, gossip, gossipMembers, resolve, clock: this.clock, log });
+    const join = new Join({
+      seeds,
+      cluster,
+      heartbeat,
+      gossip,
+      gossipMembers,
+      resolve: async (host) => [addrOf(host) ?? []].flat(),
+      betterEndpoint: async () => null,
+      clock: this.clock,
+      log,
+    });
     const node: NetworkNode = Object.assign(outside, {
       url,
       gossipAddress,

@@ -1,5 +1,6 @@
 import path from "node:path";
 import type { SETTINGS } from "../../../src/config/settings.ts";
+import { allInterfaces } from "../../../src/core/system/addresses.ts";
 
 const SECRET = "a-good-secret";
 const S3 = { CASK_BACKEND: "s3", CASK_S3_BUCKET: "blobs" };
@@ -18,7 +19,7 @@ export interface SettingRow {
 /** Settings with their default, a valid value, and invalid ones. A new validator needs a row. */
 export const SETTING_ROWS: readonly SettingRow[] = [
   { name: "CASK_PORT", unset: 8080, good: "0", value: 0, bad: ["-1", "65536", "http"] },
-  { name: "CASK_HOST", unset: "0.0.0.0", good: "::1", value: "::1", bad: [] },
+  { name: "CASK_HOST", unset: allInterfaces(), good: "::1", value: "::1", bad: [] },
   {
     name: "CASK_BASE_URL",
     unset: "http://localhost:8080",

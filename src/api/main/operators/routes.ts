@@ -94,6 +94,8 @@ async function heartbeat(context: OperatorContext, req: Request, res: Response):
   const json = await fields(context, req);
   authorizeNode(context, req, json);
   const nodeInfo = parseNodeInfo(json);
+  // This node has reached itself, perhaps through a load balancer. A new connection may lead to another node.
+  if (nodeInfo.uuid === context.cluster.uuid) res.setHeader("connection", "close");
   try {
     sendJson(res, 200, await context.heartbeat.receive(nodeInfo, closeSignal(res)));
   } catch (error) {

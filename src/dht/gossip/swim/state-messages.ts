@@ -128,11 +128,11 @@ export class StateMessages {
   }
 
   /** Broadcasts this node's state under the next incarnation. */
-  announce(meta: Uint8Array, nowMs: number): void {
+  announce(change: Partial<Pick<GossipMember, "meta" | "endpoint">>, nowMs: number): void {
     const { own } = this.options.members;
     const incarnation = own.shown.incarnation + 1;
     if (incarnation > INCARNATION_MAX) return void this.incarnationsUsedUp(incarnation);
-    own.shown = { ...own.shown, meta, incarnation };
+    own.shown = { ...own.shown, ...change, incarnation };
     this.broadcast(aliveOf(own.shown), nowMs);
     this.options.outbox.emit({ kind: "updated", member: own.shown });
   }

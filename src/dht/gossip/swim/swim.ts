@@ -164,7 +164,13 @@ export class Swim {
   /** Broadcasts new metadata of this node under a higher incarnation. */
   updateMeta(meta: Uint8Array, nowMs: number): Effect[] {
     this.begin(nowMs);
-    if (!this.leaving) this.parts.stateMessages.announce(meta, nowMs);
+    if (!this.leaving) this.parts.stateMessages.announce({ meta }, nowMs);
+    return this.end(nowMs);
+  }
+
+  moveTo(endpoint: Endpoint, nowMs: number): Effect[] {
+    this.begin(nowMs);
+    if (!this.leaving) this.parts.stateMessages.announce({ endpoint }, nowMs);
     return this.end(nowMs);
   }
 
