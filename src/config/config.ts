@@ -7,7 +7,7 @@ import { unsupportedLogin } from "./index-login.ts";
 import { formerLocalSecrets } from "./local-secret.ts";
 import { budgetOf } from "./memory-setting.ts";
 import { processVariables } from "./process-variables.ts";
-import { conflicts, isScrubConfigured, misreadSettings, warningsFor } from "./rules.ts";
+import { conflicts, isScrubConfigured, misreadSettings, unusedS3Settings, warningsFor } from "./rules.ts";
 import { readSettingFiles } from "./setting-files.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import { defaultStateFolder } from "./state-folder.ts";
@@ -73,6 +73,7 @@ export function loadConfig(variables: Environment, origins: Environment = {}): L
       const others = Object.entries(errors).filter(([name]) => !problems.has(name));
       const together = [
         ...conflicts(values as Partial<Values>),
+        ...unusedS3Settings((values as Partial<Values>).CASK_BACKEND, env),
         ...unknownNames(env),
         ...misreadSettings(env),
         ...unsupportedLogin((values as Partial<Values>).CASK_INDEX, env),

@@ -81,14 +81,17 @@ async function missingMountsOf(folder: string): Promise<ExpectedMount[]> {
   });
 }
 
+/** Returns the entries of /etc/fstab that are not mounted. A bind mount may be on the same device as its parent. */
 async function mountsInFstab(): Promise<ExpectedMount[]> {
   const fstab = await readFile(FSTAB, "utf8").catch(() => "");
-  // Only the path of the folder is resolved, because a look at another mount point could hang.
-  return mountPointsOfFstab(fstab).map((mountPoint) => ({
-    mountPoint,
-    bindDepth: Number.POSITIVE_INFINITY,
-    source: FSTAB,
-  }));
+  const isMounted = (mountPoint: string) => mountEntryOf(mountPoint)?.mountPoint === mountPoint;
+  const missing: ExpectedMount[] = [];
+  // Mount points in use are not resolved, because a look at another drive could hang.
+  for (const named of mountPointsOfFstab(fstab).filter((each) => !isMounted(each))) {
+    const mountPoint = await realPathOf(named).catch(() => named);
+    if (!isMounted(mountPoint)) missing.push({ mountPoint, bindDepth: Number.POSITIVE_INFINITY, source: FSTAB });
+  }
+  return missing;
 }
 
 async function notesAbove(real: string): Promise<ExpectedMount[]> {

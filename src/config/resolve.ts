@@ -1,5 +1,5 @@
 import { type Config, type Environment, type GivenSettings, type LoadedConfig, loadConfig } from "./config.ts";
-import { assertOwnFolder, folderWarnings } from "./minio/folder.ts";
+import { assertOwnFolder } from "./minio/folder.ts";
 import { cannotStart } from "./minio/variables.ts";
 import { assertOpenOnPurpose } from "./open-node.ts";
 
@@ -18,8 +18,7 @@ export function resolveSettings(given: GivenSettings): ResolvedSettings {
   const hasPlainFolder = !given.isServer && config.CASK_BACKEND === "disk";
   if (hasPlainFolder) assertOwnFolder(config.CASK_DISK_BACKEND_ROOT);
   assertOpenOnPurpose(config, given.env);
-  const ofFolder = hasPlainFolder ? folderWarnings(config.CASK_DISK_BACKEND_ROOT) : [];
-  return { ...given, config, warnings: [...given.warnings, ...warnings, ...ofFolder, ...hostWarnings(config, given)] };
+  return { ...given, config, warnings: [...given.warnings, ...warnings, ...hostWarnings(config, given)] };
 }
 
 /** Adds the defaults that `settings` leaves unset or empty. */

@@ -13,8 +13,6 @@ import { encodingWarning, readTextFile } from "./text-file.ts";
 /** Gossip metadata besides UUID, base URL, zone, and secret. */
 export const GOSSIP_METADATA_REST_BYTES = 280;
 
-const LOW_RATE_BYTES = 10_000;
-
 /** What makes valid settings invalid together. Settings that are invalid themselves are undefined. */
 export function* conflicts(values: Partial<Values>): Iterable<string> {
   const { CASK_REPLICATION: replication = 3, CASK_MAX_REPLICATION: max, CASK_WRITE_QUORUM: quorum } = values;
@@ -42,6 +40,16 @@ export function* conflicts(values: Partial<Values>): Iterable<string> {
     yield "CASK_ENCRYPTION_KEYS: is required with CASK_ENCRYPT_ALL";
   yield* tlsConflicts(values);
   yield* metadataConflicts(values);
+}
+
+/** A node that was meant to use a bucket must not acknowledge blobs that are only in a local folder. */
+export function* unusedS3Settings(
+  backend: Values["CASK_BACKEND"] | undefined,
+  env: Readonly<Record<string, string | undefined>>,
+): Iterable<string> {
+  const given = Object.keys(SETTINGS).filter((name) => /^CASK_S3_(?!API_)/.test(name) && env[name]?.trim());
+  if (backend === undefined || backend === "s3" || given.length === 0) return;
+  yield `CASK_BACKEND: is ${backend}, which stores nothing in S3: set it to s3, or remove ${given.join(", ")}`;
 }
 
 function* tlsConflicts(values: Partial<Values>): Iterable<string> {
@@ -98,18 +106,10 @@ export function* warningsFor(values: Values, env: Readonly<Record<string, string
   for (const name of given) {
     const misread = encodingWarning(name, env[name]);
     if (misread) yield misread;
-    const isForS3 = name.startsWith("CASK_S3_") && !name.startsWith("CASK_S3_API_");
-    if ((isForS3 && backend !== "s3") || (name === "CASK_DISK_BACKEND_ROOT" && backend !== "disk")) {
-      yield `${name} is set, but has no effect with CASK_BACKEND=${backend}`;
-    }
   }
+  if (given.includes("CASK_DISK_BACKEND_ROOT") && backend !== "disk")
+    yield `CASK_DISK_BACKEND_ROOT is set, but has no effect with CASK_BACKEND=${backend}`;
   if (values.CASK_ACCESS_KEYS.length === 0) yield* warningsIfOpen(values);
-  // "20" means 20 bytes per second, but was probably meant as megabytes.
-  for (const name of ["CASK_REPAIR_RATE", "CASK_SCRUB_RATE"] as const) {
-    if (values[name] >= LOW_RATE_BYTES) continue;
-    const amount = /^\d+$/.test(env[name] ?? "") ? env[name] : 20;
-    yield `${name} is only ${values[name]} bytes a second: write a unit, such as ${name}=${amount}MB`;
-  }
   if (backend === "s3" && isScrubConfigured(values)) {
     const bytesPerDay = formatBytes((values.CASK_SCRUB_RATE * DAY_MS) / 1_000);
     yield "CASK_SCRUB_RATE or CASK_AAE_INTERVAL differs from its default, so the scrub does not rest, and downloads " +

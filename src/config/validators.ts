@@ -136,10 +136,16 @@ function readBytes(min: number, max: number, parse = parseSize) {
 /** "1073741824", "512MiB", "1.5 GiB", "10GB", "10G", "10Gi". */
 export const bytes = (min: number, max = Number.MAX_SAFE_INTEGER) => validator(readBytes(min, max));
 
+/** Whoever writes a lower number without a unit means kilobytes or megabytes. */
+const BARE_RATE_MIN_BYTES = 1e6;
+
 /** Bytes for each second: "20MB" or "20MB/s". */
 export const rate = validator((text) => {
   if (isBitRate(text)) throw new Error("expected bytes per second rather than bits, such as 20MB/s");
-  return readBytes(1, Number.MAX_SAFE_INTEGER, parseRate)(text);
+  const bytesPerSecond = readBytes(1, Number.MAX_SAFE_INTEGER, parseRate)(text);
+  const hasUnit = /^[\d.\s]*[a-z]/i.test(text);
+  if (!hasUnit && bytesPerSecond < BARE_RATE_MIN_BYTES) throw new Error("expected a rate with a unit, such as 20MB");
+  return bytesPerSecond;
 });
 
 export const flag = validator(readFlag);

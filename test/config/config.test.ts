@@ -11,7 +11,7 @@ import { SETTING_ROWS } from "../support/rules/setting-rows.ts";
 import { PROJECT_ROOT } from "../support/rules/source-files.ts";
 import { selfSigned, selfSignedFiles } from "../support/self-signed.ts";
 
-type Environment = Record<string, string>;
+type Environment = Record<string, string | undefined>;
 const SECRET = "a-good-secret";
 const folders = new TemporaryFolders();
 afterAll(() => folders.removeAll());
@@ -28,6 +28,8 @@ function refusal(env: Environment): string {
   throw new Error(`taken: ${JSON.stringify(loaded.config)}`);
 }
 
+const ON_S3 = { CASK_BACKEND: "s3", CASK_S3_BUCKET: "other", CASK_S3_ACCESS_KEY: "AK", CASK_S3_SECRET_KEY: "SK" };
+
 /** Their examples name files. They have separate tests below. */
 const TLS_ROWS = ["CASK_SSL_CERT", "CASK_SSL_CERTIFICATE", "CASK_SSL_KEY", "CASK_SSL_CERTS_DIR", "CASK_SSL_CA"];
 
@@ -36,6 +38,7 @@ test.each(Object.keys(SETTINGS).filter((name) => !TLS_ROWS.includes(name)) as Ar
   (name) => {
     const beside = { CASK_CLUSTER_SECRET: SECRET, CASK_BASE_URL: "http://node-a:8080", CASK_OPENID_AUDIENCE: "other" };
     Object.assign(beside, { CASK_ENCRYPTION_KEYS: "k".repeat(43) });
+    if (name.startsWith("CASK_S3_")) Object.assign(beside, ON_S3);
     const { config } = loadConfig({ ...beside, [name]: SETTINGS[name].example });
     expect(config[name]).not.toEqual(loadConfig(beside).config[name]);
   },
@@ -187,11 +190,12 @@ describe("secrets", () => {
   });
 
   test("leaves secrets out of the settings it shows and out of warnings", () => {
+    const loadOnS3 = (env: Environment) => loadConfig({ ...ON_S3, ...env });
     const secrets = Object.entries<Setting>(SETTINGS).filter(([, { secret }]) => secret);
     expect(secrets.map(([name]) => name)).toEqual(
       expect.arrayContaining(["CASK_CLUSTER_SECRET", "CASK_S3_SECRET_KEY"]),
     );
-    const { config, warnings } = loadConfig(
+    const { config, warnings } = loadOnS3(
       Object.fromEntries(
         secrets.map(([name]) => [
           name,
@@ -327,7 +331,7 @@ describe("TLS", () => {
   });
 
   test("warns about an IPv6 gossip address of a node that listens only on IPv4", () => {
-    const env = { CASK_GOSSIP_ADVERTISE: "[fd00::1]:7946" };
+    const env = { CASK_GOSSIP_ADVERTISE: "[fd00::1]:7946", CASK_HOST: "0.0.0.0" };
     expect(loadConfig(env).warnings).toEqual([expect.stringContaining("set CASK_HOST=::")]);
     expect(loadConfig({ ...env, CASK_HOST: "::" })).toMatchObject({
       config: { CASK_GOSSIP_ADVERTISE: { host: "fd00::1", port: 7946 } },
@@ -401,10 +405,9 @@ describe("names of settings", () => {
     },
   );
 
-  test("warns about a rate without a unit", () => {
-    expect(loadConfig({ CASK_SCRUB_RATE: "20", CASK_REPAIR_RATE: "20MB" }).warnings).toEqual([
-      "CASK_SCRUB_RATE is only 20 bytes a second: write a unit, such as CASK_SCRUB_RATE=20MB",
-    ]);
+  test.each(["20", "20/s", "50000"])("refuses the rate %s, which lacks its unit", (rate) => {
+    expect(refusal({ CASK_SCRUB_RATE: rate })).toContain("CASK_SCRUB_RATE: expected a rate with a unit");
+    expect(loadConfig({ CASK_SCRUB_RATE: "20B" }).config.CASK_SCRUB_RATE).toBe(20);
   });
 
   test("ignores variables of other programs", () => {
@@ -423,9 +426,10 @@ describe("s3", () => {
     expect(() => loadConfig({ ...env, CASK_S3_ACCESS_KEY: "AK", CASK_S3_SECRET_KEY: "SK" })).not.toThrow();
   });
 
-  test("warns about S3 settings with another backend", () => {
-    const { warnings } = loadConfig({ CASK_S3_BUCKET: "blobs" });
-    expect(warnings).toEqual(["CASK_S3_BUCKET is set, but has no effect with CASK_BACKEND=disk"]);
+  test.each([undefined, "disk", "memory"])("refuses S3 settings if CASK_BACKEND is %s", (CASK_BACKEND) => {
+    expect(refusal({ CASK_BACKEND, CASK_S3_BUCKET: "blobs" })).toContain("set it to s3, or remove CASK_S3_BUCKET");
+    expect(refusal({ CASK_BACKEND, CASK_S3_REGION: "eu" })).toContain("or remove CASK_S3_REGION");
+    expect(loadConfig({ CASK_BACKEND, CASK_S3_BUCKET: "", CASK_S3_API_PORT: "9000" }).warnings).toEqual([]);
   });
 
   test("warns about a data folder with the S3 backend", () => {

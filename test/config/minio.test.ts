@@ -200,6 +200,16 @@ test.each(["tls.crt", "fullchain.pem", "server.key", "example.com/public.crt"])(
   },
 );
 
+test("refuses a named folder of certificates that is missing or empty, unless plain HTTP is meant", () => {
+  for (const folder of [`${dir}/missing`, dir]) {
+    expect(() => load(ROOT, `--certs-dir ${folder}`)).toThrow("To serve without TLS, remove --certs-dir");
+    expect(() => load({ ...ROOT, MINIO_CERTS_DIR: folder })).toThrow("lacks public.crt and private.key");
+    expect(load({ ...ROOT, MINIO_CERTS_DIR: folder, MINIO_SCHEME: "http" }).CASK_SSL_CERT).toBeUndefined();
+  }
+  const inPod = { ...ROOT, KUBERNETES_SERVICE_HOST: "10.0.0.1" };
+  expect(load(inPod, "-S /etc/minio/certs/").CASK_SSL_CERT).toBeUndefined();
+});
+
 test("starts without TLS if the folder of certificates has only authorities", () => {
   write(".minio/certs/CAs/ca.crt", rootCertificates[0]);
   expect(load(ROOT, `--certs-dir ${dir}/.minio/certs`).CASK_SSL_CERT).toBeUndefined();

@@ -65,14 +65,11 @@ export function assertOwnFolder(root: string): void {
     throw cannotStart(
       `${drive} holds the data of a server. Start it with \`cask server ${quotedPath(drive)}\`, or choose another folder`,
     );
-}
-
-/** Warns if a plain node would begin an empty store above the data folder of another. */
-export function folderWarnings(root: string): string[] {
-  const inner = isDataFolder(root) ? undefined : innerDataFolder(root);
-  return inner
-    ? [`${root} starts empty, but ${inner} is the data folder of a node. Name that to serve its objects`]
-    : [];
+  const inner = innerDataFolder(root);
+  if (inner)
+    throw cannotStart(
+      `${root} would start empty, but ${inner} is the data folder of a node. Name that to serve its objects, or choose another folder`,
+    );
 }
 
 function isServerDrive(folder: string): boolean {

@@ -3,6 +3,7 @@ import path from "node:path";
 import { ANONYMOUS, SECRET_MIN_CHARS } from "../../core/access-key.ts";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import { MIB } from "../../core/limits.ts";
+import { allInterfaces } from "../../core/system/addresses.ts";
 import { certificatesInFolder } from "../authorities.ts";
 import type { Environment, GivenSettings } from "../config.ts";
 import type { SETTINGS } from "../settings.ts";
@@ -312,11 +313,6 @@ function addressesOf(flags: Flags, minio: MinioVariables) {
   };
 }
 
-/** Clients may resolve `localhost` to ::1. Linux lacks this file if it has no IPv6. */
-function allInterfaces(): string {
-  return process.platform !== "linux" || existsSync("/proc/net/if_inet6") ? "::" : "0.0.0.0";
-}
-
 function certsFolder({ env, flags, minio }: TranslationInput) {
   const isRequired = minio.get("MINIO_SCHEME") === "https";
   const named = flags["certs-dir"] ?? minio.get("MINIO_CERTS_DIR") ?? (isRequired ? "/certs" : undefined);
@@ -348,9 +344,20 @@ function tlsFile(start: TranslationInput, name: string): string | undefined {
     const advice = "Give the certificate and its key these names, or set CASK_SSL_CERT and CASK_SSL_KEY";
     throw cannotStart(`${problem}, but has ${misnamed.join(", ")}. ${advice}`);
   }
-  // MinIO's Helm chart names a folder even without TLS.
-  if (named) start.warn(`${problem}, so requests are not encrypted`);
+  if (!named) return undefined;
+  if (!isPlainHttpMeant(start, folder)) {
+    const advice = "Mount or add them. To serve without TLS, remove --certs-dir and MINIO_CERTS_DIR";
+    throw cannotStartYet(`${problem}. ${advice}`);
+  }
+  start.warn(`${problem}, so requests are not encrypted`);
   return undefined;
+}
+
+/** For a named folder without a certificate, which may also be a typo or a missing mount. */
+function isPlainHttpMeant({ env, minio }: TranslationInput, folder: string): boolean {
+  // MinIO's Helm chart names this folder even without TLS. With TLS, no pod starts before the folder is mounted.
+  const isOfChart = Boolean(env["KUBERNETES_SERVICE_HOST"]) && path.resolve(folder) === "/etc/minio/certs";
+  return isOfChart || minio.get("MINIO_SCHEME") === "http" || existsSync(path.join(folder, "CAs"));
 }
 
 /** Lists what looks like a certificate or a key. Those in `CAs` are for outgoing connections. */

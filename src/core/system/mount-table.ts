@@ -32,13 +32,12 @@ export function mountEntryOf(realPath: string, table = readMountTable()): MountE
   return found;
 }
 
-/** Returns where /etc/fstab mounts drives and shares. Bind mounts and file systems in memory are no drives. */
+/** Returns where /etc/fstab mounts drives, shares and folders. A file system in memory has no data to miss. */
 export function mountPointsOfFstab(fstab: string): string[] {
   return fstab.split("\n").flatMap((line) => {
-    const [source = "", escaped = "", type, options = ""] = line.trim().split(/\s+/);
+    const [source = "", escaped = "", type] = line.trim().split(/\s+/);
     const isEntry = !source.startsWith("#") && escaped.startsWith("/");
-    const isDrive = type !== "tmpfs" && !/(^|,)r?bind(,|$)/.test(options);
-    return isEntry && isDrive ? path.resolve(unescaped(escaped)) : [];
+    return isEntry && type !== "tmpfs" ? path.resolve(unescaped(escaped)) : [];
   });
 }
 

@@ -18,6 +18,22 @@ const NAMES: Readonly<Record<string, string>> = {
   s3fs: "s3fs",
   gcsfuse: "Cloud Storage FUSE",
   rclone: "an rclone mount",
+  juicefs: "JuiceFS",
+  "mountpoint-s3": "Mountpoint for S3",
+  goofys: "goofys",
+  geesefs: "GeeseFS",
+  blobfuse: "BlobFuse",
+  blobfuse2: "BlobFuse",
+  seaweedfs: "SeaweedFS",
+  mfs: "MooseFS",
+  moosefs: "MooseFS",
+  gpfs: "GPFS",
+  afs: "AFS",
+  davfs: "WebDAV",
+  "9p": "9p",
+  virtiofs: "virtiofs",
+  vboxsf: "a VirtualBox shared folder",
+  "vmhgfs-fuse": "a VMware shared folder",
 };
 
 export const SHARE_REMEDY =
@@ -25,8 +41,10 @@ export const SHARE_REMEDY =
 
 /** Returns the name of the network file system on which a folder is or would be created, or null. */
 export function networkShareOf(folder: string, mountTable?: string): string | null {
-  const type = mountEntryOf(nearestRealPath(path.resolve(folder)), mountTable)?.type ?? "";
-  return NAMES[type.replace(/^fuse\./, "")] ?? null;
+  const { type = "", source = "" } = mountEntryOf(nearestRealPath(path.resolve(folder)), mountTable) ?? {};
+  // Some FUSE programs give their name only as the source, as in `mountpoint-s3` or `mfs#master:9421`.
+  const kind = type === "fuse" ? source.replace(/[#:].*/, "") : type.replace(/^fuse\./, "");
+  return NAMES[kind.toLowerCase()] ?? null;
 }
 
 export function shareWarnings(stateFolder: string): string[] {

@@ -183,8 +183,13 @@ export class WriteState {
   }
 
   private get lackOfSpace(): string {
+    const { keepFreeBytes } = this.options;
     const reserved = this.reservedBytes > 0 ? ` and metadata needs ${this.reservedBytes}, which leaves` : "";
-    return `only ${this.space.freeBytes} bytes are free,${reserved} less than CASK_KEEP_FREE (${this.options.keepFreeBytes})`;
+    const isResuming = this.isSurelyLow && this.freeOrStagedBytes >= keepFreeBytes;
+    const margin = isResuming
+      ? `the ${Math.round(keepFreeBytes * RESUME_FACTOR)} at which uploads resume, a margin above `
+      : "";
+    return `only ${this.space.freeBytes} bytes are free,${reserved} less than ${margin}CASK_KEEP_FREE (${keepFreeBytes})`;
   }
 
   /** Throws NO_SPACE or READ_ONLY if this node, called `uuid`, is read-only for such replicas. */

@@ -1,4 +1,5 @@
 import { type Config, loadConfig } from "../../config/config.ts";
+import { LOCAL_SECRET_PLACEHOLDER } from "../../config/local-secret.ts";
 import { isSet, type LocalCommand, settingOf } from "../../config/minio/translation.ts";
 import { cannotStart } from "../../config/minio/variables.ts";
 import { hasCode } from "../../core/errors.ts";
@@ -50,6 +51,11 @@ type DriveCopy = ReturnType<typeof openSecrets> & { readonly folder: string };
 export async function chooseSecrets(sources: SecretSources): Promise<ChosenSecrets> {
   const { start, config, layout, random } = sources;
   const given = isSet(start.env, "CASK_CLUSTER_SECRET") ? config.CASK_CLUSTER_SECRET : undefined;
+  if (given === LOCAL_SECRET_PLACEHOLDER) {
+    const advice =
+      "Choose your own. If the server has run with this one, start it once with it as CASK_CLUSTER_SECRET_OLD";
+    throw cannotStart(`CASK_CLUSTER_SECRET is a placeholder that everybody knows, and allows everything. ${advice}`);
+  }
   const derived = given ? undefined : deriveFromRoot(sources);
 
   const keys = new DriveKeys(config.CASK_ENCRYPTION_KEYS);

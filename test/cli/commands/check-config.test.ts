@@ -90,8 +90,8 @@ test("refuses a new plain node on or in the drive of a server", async () => {
   expect(await check(`CASK_DISK_BACKEND_ROOT=${drive}/.cask`)).toContain("valid");
 });
 
-test("warns of a new plain node above the folder of another", async () => {
+test("refuses a new plain node above the folder of another", async () => {
   mkdirSync(join(drive, "node0"));
   writeFileSync(join(drive, "node0/cask.json"), "{}");
-  expect(await check("", `start ${drive}`)).toContain("node0 is the data folder of a node");
+  await expect(check("", `start ${drive}`)).rejects.toThrow("node0 is the data folder of a node");
 });

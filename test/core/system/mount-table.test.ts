@@ -26,11 +26,15 @@ test.each([
   ["cifs", "SMB"],
   ["fuse.glusterfs", "GlusterFS"],
   ["fuse.mergerfs", null],
+  ["fuse.juicefs", "JuiceFS"],
+  ["9p", "9p"],
+  ["virtiofs", "virtiofs"],
+  ["fuse", null],
 ])("a folder that would be created on %s is on the share %s", (type, name) => {
   expect(networkShareOf("/not/created/yet", `21 1 0:30 / / rw - ${type} source rw`)).toBe(name);
 });
 
-test("the drives of /etc/fstab are its entries without comments, swap, bind mounts and file systems in memory", () => {
+test("the drives of /etc/fstab are its entries without comments, swap and file systems in memory", () => {
   const fstab = String.raw`# /dev/sdz /old ext4 defaults
   #/dev/sdy /older ext4 defaults
 UUID=1 /mnt/data/	ext4 nofail 0 2
@@ -40,5 +44,9 @@ nas:/export /my\040files nfs noauto
 tmpfs /tmp tmpfs defaults
 /srv/a /srv/b none ro,bind
 `;
-  expect(mountPointsOfFstab(fstab)).toEqual(["/mnt/data", "/my files"]);
+  expect(mountPointsOfFstab(fstab)).toEqual(["/mnt/data", "/my files", "/srv/b"]);
+});
+
+test("a FUSE file system without a subtype is known by its source", () => {
+  expect(networkShareOf("/new", "21 1 0:30 / / rw - fuse mountpoint-s3 rw")).toBe("Mountpoint for S3");
 });

@@ -490,3 +490,12 @@ describe("a step of staging", () => {
     expect(await step).toBe("written");
   });
 });
+
+test("a node above CASK_KEEP_FREE that is still read-only names the free space that it waits for", async () => {
+  const { watch, disk } = setUp({ freeBytes: KEEP - 1 });
+  await watch.look(0);
+  expect(watch.reason).toContain("less than CASK_KEEP_FREE");
+  disk.freeBytes = KEEP + 1;
+  await watch.look(0);
+  expect(watch.reason).toContain("less than the 1100000000 at which uploads resume");
+});

@@ -8,7 +8,7 @@ let cluster: ProcessCluster;
 afterEach(() => cluster.stop());
 
 test("a blob with one replica, from the time when its node was alone, is not reported as absent when that node dies", async () => {
-  cluster = await ProcessCluster.prepare(3, { CASK_REPAIR_RATE: "1" });
+  cluster = await ProcessCluster.prepare(3, { CASK_REPAIR_RATE: "1B" });
   const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
   first.start({ CASK_NEIGHBORS: "" });
   await until("the node listens", async () => (await fetch(`${first.url}/healthz`)).ok);

@@ -1,4 +1,13 @@
-import { existsSync, mkdirSync, readdirSync, realpathSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { loadConfig } from "../../../src/config/config.ts";
 import { rememberMount } from "../../../src/config/expected-mounts.ts";
@@ -74,6 +83,14 @@ describe.each(Object.entries(WAYS))("%s", (_way, start) => {
     await expectUnmounted(start(drive));
     expect(readdirSync(drive)).toEqual([]);
   });
+});
+
+test("a mount point that /etc/fstab names through a symbolic link is noticed", async () => {
+  symlinkSync(drive, join(top, "link"));
+  mockHost.fstab = [join(top, "link")];
+  await expectUnmounted(plainNode({ CASK_DISK_BACKEND_ROOT: drive }));
+  mount();
+  await plainNode({ CASK_DISK_BACKEND_ROOT: drive });
 });
 
 test("a node whose folder on a mounted drive was deleted starts empty", async () => {

@@ -230,3 +230,10 @@ describe("a file that can't be read", () => {
     expect(lstatSync(at("d/.cask/layout.json")).isSymbolicLink()).toBe(true);
   });
 });
+
+test("the placeholder of local clusters is no secret for a server, but can be changed for one", async () => {
+  const placeholder = "only-for-this-machine";
+  await expect(secretOf(at("d"), { CASK_CLUSTER_SECRET: placeholder })).rejects.toThrow("everybody knows");
+  const changing = { CASK_CLUSTER_SECRET: "a-secret-of-my-own", CASK_CLUSTER_SECRET_OLD: placeholder };
+  expect(await secretOf(at("d"), changing)).toBe("a-secret-of-my-own");
+});

@@ -65,10 +65,13 @@ describe("the life of a node", () => {
   it("is logged, and its temporary folder ends with it", async () => {
     const log = spyLog();
     const load = jest.spyOn(Placements, "load");
-    const node = await startNode({ CASK_UUID: "a", CASK_S3_BUCKET: "a" }, { log });
+    const node = await startNode({ CASK_UUID: "a", CASK_DISK_BACKEND_ROOT: "a" }, { log });
     await node.stop();
     expect(existsSync(load.mock.lastCall![0])).toBe(false);
-    expect(log.warn).toHaveBeenCalledWith({}, expect.stringContaining("CASK_S3_BUCKET is set, but has no effect"));
+    expect(log.warn).toHaveBeenCalledWith(
+      {},
+      expect.stringContaining("CASK_DISK_BACKEND_ROOT is set, but has no effect"),
+    );
     expect(log.info).toHaveBeenCalledWith(
       expect.objectContaining({ uuid: "a" }),
       expect.stringMatching(/^node a serves http/),

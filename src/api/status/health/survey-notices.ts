@@ -62,13 +62,19 @@ export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, surve
   const has = (code: string) => notices.some((each) => each.code === code);
   if (overview.report.state.isFailing && !has("metadata_stuck")) {
     const summary = `Writes to the ${overview.isInBucket ? "S3 bucket" : "drive"} of this node fail or hang.`;
-    const remedy = overview.isInBucket
-      ? "Check the S3 server, and the node's credentials for it."
-      : "Check the drive, or replace it.";
-    notices.unshift(notice("bad", "drive_failing", summary, remedy));
+    notices.unshift(notice("bad", "drive_failing", summary, remedyForFailingWrites(overview)));
   }
   for (const { code, reason } of overview.report.health.unready) {
     if (!has(code)) notices.push({ ...notice("warn", "not_ready", `Not ready: ${reason}.`), subject: code });
   }
   return notices;
+}
+
+function remedyForFailingWrites({ isInBucket, notices }: NonNullable<ShownNode["overview"]>): string {
+  if (isInBucket) return "Check the S3 server, and the node's credentials for it.";
+  // A new drive of the same size would fill up again.
+  const lacksRoom = notices.some(({ code, summary }) => code === "read_only" && /inodes|quota/.test(summary));
+  return lacksRoom
+    ? "It lacks space, inodes (df -i) or quota. Free some, or add more."
+    : "Check the drive, or replace it.";
 }
