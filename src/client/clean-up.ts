@@ -64,7 +64,9 @@ export class CleanUp {
     this.run = run;
   }
 
-  /** Marks the blobs, or deletes them if their marks are old enough. Rejects with DONT_KNOW unless all nodes respond. */
+  /**
+   * Marks the blobs, or deletes them if their marks are old enough. Rejects with DONT_KNOW unless all nodes respond.
+   */
   async delete(keys: readonly string[], { listAgeMs = 0, dryRun = false, signal }: DeleteOptions = {}) {
     const result: CleanUpResult = { deleted: [], kept: [] };
     let at = 0;

@@ -329,7 +329,7 @@ export const SETTINGS = {
   CASK_ENCRYPT_ALL: v.flag({
     shown: "refuses blobs beside a master key",
     example: "false",
-    desc: "`false` allows blobs by hash beside a master key, as plaintext. `true` on any node refuses them on all",
+    desc: "`false` allows plaintext blobs beside a master key. `true` on any node refuses them on all",
   }),
   CASK_MINIO_COMPAT: v.flagOrHint({
     default: "auto",

@@ -165,7 +165,8 @@ test("a disk keeps a corrupt record in quarantine before it gives it up, and is 
   };
   jest.spyOn(FileStore, "open").mockResolvedValue(stub<FileStore>(disk));
   jest.spyOn(Segments, "open").mockRejectedValueOnce(EIO).mockResolvedValue(stub<Segments>(segments));
-  const open = () => DiskBackend.open(stub({ segmentBlobMaxBytes: 3, ...steps.instant("onNotice") }));
+  const open = () =>
+    DiskBackend.open(stub({ segmentBlobMaxBytes: 3, clock: new ManualClock(), ...steps.instant("onNotice") }));
   expect(await steps.of(open)).toBe("release !STORAGE_FAILED");
   const backend = await open();
   const commit = (sizeBytes: number) => steps.of(async () => (await backend.stage(sizeBytes)).commit(KEY));

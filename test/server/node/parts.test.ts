@@ -166,7 +166,11 @@ describe("the parts of a node", () => {
         dependencies,
         stub(opened),
         stub({
-          metastore: { backlog: { reservedBytes: 0 }, room: new MetadataRoom(() => false, unwired().metastore) },
+          metastore: {
+            records: { cached: jest.fn() },
+            backlog: { reservedBytes: 0 },
+            room: new MetadataRoom(() => false, unwired().metastore),
+          },
         }),
       ),
     );

@@ -42,9 +42,13 @@ export async function fetchBatch(context: PeerContext, req: IncomingMessage, res
   res.writeHead(200, { "content-type": "application/octet-stream", "content-length": body.length }).end(body);
 }
 
+export function purposeOf(req: IncomingMessage): ReplicaPurpose {
+  return REPLICA_PURPOSES.find((each) => each === req.headers[HEADER.purpose]) ?? "upload";
+}
+
 /** Returns the purpose of a request's replicas. Throws before the body is read if this node is read-only for them. */
 export function acceptedPurpose({ writes, cluster }: PeerContext, req: IncomingMessage): ReplicaPurpose {
-  const purpose = REPLICA_PURPOSES.find((each) => each === req.headers[HEADER.purpose]) ?? "upload";
+  const purpose = purposeOf(req);
   writes.assertAccepts(purpose, cluster.uuid);
   return purpose;
 }

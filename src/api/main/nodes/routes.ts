@@ -37,7 +37,7 @@ import { uploadOf } from "../../http/transfer/upload.ts";
 import { expressPath, pathOf } from "../../schemas/routes.ts";
 import type { PeerContext } from "../../serving/context.ts";
 import { answerOverview } from "../../status/snapshot.ts";
-import { acceptedPurpose, fetchBatch, putBatch } from "./batches.ts";
+import { acceptedPurpose, fetchBatch, purposeOf, putBatch } from "./batches.ts";
 import { getLocal } from "./get-replica.ts";
 import { assertSupportedSender } from "./sender-version.ts";
 import { siblingUploadOf } from "./sibling-upload.ts";
@@ -201,9 +201,8 @@ export async function putLocal(
   res: ServerResponse,
   key: Key,
 ): Promise<void> {
-  const purpose = acceptedPurpose(context, req);
-  context.localPeer.checkDeleted(key, purpose); // before the body is read
-  const endTransit = context.localPeer.inTransit.begin(key, purpose);
+  context.localPeer.checkDeleted(key, purposeOf(req)); // before the body is read
+  const endTransit = context.localPeer.inTransit.begin(key, acceptedPurpose(context, req));
   const { store, outcome } = await storeReplica(context, req, key).finally(endTransit);
   res.setHeader(HEADER.store, store);
   res.setHeader(HEADER.outcome, outcome);

@@ -55,8 +55,8 @@ export async function deleteVersion(connection: S3Connection, { name, id }: Nonc
 }
 
 /**
- * Deletes the noncurrent versions of the chosen blobs, also those of the quarantine. Resolves with null if none is left,
- * and otherwise with the reason. Rejects if S3 does not answer.
+ * Deletes the noncurrent versions of the chosen blobs, also those of the quarantine. Resolves with null if none is
+ * left, and otherwise with the reason. Rejects if S3 does not answer.
  */
 export async function eraseVersions(
   { connection, objects, layout }: { connection: S3Connection; objects: S3Objects; layout: S3Layout },

@@ -14,7 +14,9 @@ import { recall, remember } from "./local-state.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { addTombstone, createTombstones, hasTombstones, removeTombstone, storedTombstoneOf } from "./tombstones.ts";
 
-/** The first clean-up creates the table, so that an upgrade needs no room for it. A download sets `since_ms` to NULL. */
+/**
+ * The first clean-up creates the table, so that an upgrade needs no room for it. A download sets `since_ms` to NULL.
+ */
 const SCHEMA = `
   CREATE TABLE IF NOT EXISTS clean_up_marks (
     hash BLOB PRIMARY KEY,

@@ -14,8 +14,8 @@ const PLACES_MAX_COUNT = 100;
 const ABSENT_CODES: readonly unknown[] = ["ENOENT", "ENOTDIR", "ENAMETOOLONG"];
 
 /**
- * A takeover changes none of MinIO's files, so that the operator can go back, and neither does a purge. MinIO keeps each
- * object in a folder with the name of its key. Returns the purged places that have one, or null.
+ * A takeover changes none of MinIO's files, so that the operator can go back, and neither does a purge. MinIO keeps
+ * each object in a folder with the name of its key. Returns the purged places that have one, or null.
  */
 export async function remainsOfMinio(
   volume: string,

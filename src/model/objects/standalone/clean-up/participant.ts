@@ -107,7 +107,9 @@ export class Participant {
     }
   }
 
-  /** Returns the blobs that are gone. The tombstones come first, so that a crash never makes a deleted blob look lost. */
+  /**
+   * Returns the blobs that are gone. The tombstones come first, so that a crash never makes a deleted blob look lost.
+   */
   private async delete(run: LocalRun, keys: readonly Key[], markedByMs: number): Promise<Key[]> {
     const { metastore, localPeer, fates, inventory, backend, view } = this.options;
     this.beginTransit(keys);
