@@ -10,7 +10,7 @@ export interface CleanUpOptions {
   readonly olderThanMs?: number;
   /** The run fails once it has been given more than this share of the blobs or of their bytes. 0.1 by default. */
   readonly upTo?: number;
-  /** A digest of the hashes in use. A run that broke off loses no marks if it is repeated with the same one. */
+  /** Identifies one export. Runs with the same text count as one list, so a run that broke off can be repeated. */
   readonly list?: string;
   readonly signal?: AbortSignal;
 }
@@ -18,7 +18,7 @@ export interface CleanUpOptions {
 export interface DeleteOptions {
   /** How long before the run began you asked your database, if you did not ask afterwards. */
   readonly listAgeMs?: number;
-  /** Changes nothing, and returns what would happen. */
+  /** Changes nothing, and returns what would happen to each blob, apart from the limit `upTo`. */
   readonly dryRun?: boolean;
   readonly signal?: AbortSignal;
 }
@@ -80,6 +80,16 @@ export class CleanUp {
       at += BATCH_MAX_COUNT;
     } while (at < keys.length);
     return result;
+  }
+}
+
+/** Withdraws the marks of blobs that are in use. It needs no run, and works while nodes are down. */
+export async function keepBlobs(requests: NodeRequests, keys: IteratorObject<string>): Promise<void> {
+  for (;;) {
+    const batch: string[] = [];
+    for (let next = keys.next(); !next.done; next = keys.next()) if (batch.push(next.value) === BATCH_MAX_COUNT) break;
+    const answer = await post<{ has_marks: boolean }>(requests, "/blobs/clean-up/keep/", { keys: batch });
+    if (!answer.has_marks || batch.length < BATCH_MAX_COUNT) return;
   }
 }
 

@@ -74,6 +74,7 @@ const TABLE = {
   blobs: { at: ["/blobs/"], methods: { GET: "operate" } },
   "clean-up": { at: ["/blobs/clean-up/"], methods: { POST: "operate" } },
   "clean-up-delete": { at: ["/blobs/clean-up/delete/"], methods: { POST: "operate" } },
+  "clean-up-keep": { at: ["/blobs/clean-up/keep/"], methods: { POST: "operate" } },
   verify: { at: ["/verify/"], methods: { GET: "operate" } },
   encryption: { at: ["/encryption/"], methods: { POST: "operate" } },
   backup: { at: ["/backup/"], methods: { GET: "operate", POST: "operate" } },

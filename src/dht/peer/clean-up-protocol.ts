@@ -5,10 +5,10 @@ import { CaskError } from "../../core/errors.ts";
 import { isKey, type Key } from "../../core/key.ts";
 import { HAS_KEYS_MAX_COUNT } from "../../core/limits.ts";
 
-export const LIST_ID_MAX_CHARS = 100;
-
 const KEY = v.custom<Key>((key) => typeof key === "string" && isKey(key));
 const AMOUNT = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+/** By the cluster's clock. A list of unknown age may date from before 1970. */
+const TIME = v.pipe(v.number(), v.safeInteger());
 
 function batchOf<Item extends v.GenericSchema>(item: Item) {
   return v.pipe(v.array(item), v.maxLength(HAS_KEYS_MAX_COUNT));
@@ -16,10 +16,8 @@ function batchOf<Item extends v.GenericSchema>(item: Item) {
 
 /** One run of a clean-up. Its client keeps this between its requests, so that any node can take each of them. */
 export const RUN = v.object({
-  /** Random. */
+  /** Identifies the list. A run that repeats a list has the same id. */
   id: AMOUNT,
-  /** Equal for two runs only if their lists name the same blobs. */
-  list: v.pipe(v.string(), v.maxLength(LIST_ID_MAX_CHARS)),
   /** By the cluster's clock. */
   begunMs: AMOUNT,
   olderThanMs: AMOUNT,
@@ -36,8 +34,8 @@ export type UnlistedBlob = v.InferOutput<typeof UNLISTED>;
 
 const REQUEST = v.variant("step", [
   v.object({ step: v.literal("check"), run: RUN, keys: batchOf(KEY) }),
-  v.object({ step: v.literal("mark"), run: RUN, blobs: batchOf(UNLISTED) }),
-  v.object({ step: v.literal("delete"), run: RUN, keys: batchOf(KEY), markedByMs: AMOUNT }),
+  v.object({ step: v.literal("mark"), run: RUN, blobs: batchOf(UNLISTED), listMadeMs: TIME }),
+  v.object({ step: v.literal("delete"), run: RUN, keys: batchOf(KEY), markedByMs: TIME }),
   v.object({ step: v.literal("finish"), run: RUN, keys: batchOf(KEY) }),
   v.object({ step: v.literal("spare"), key: KEY }),
 ]);
@@ -58,6 +56,8 @@ const ANSWER = v.object({
   refusal: v.optional(v.string()),
   /** For `check`, in the order of the keys. */
   findings: v.optional(v.array(FINDING)),
+  /** For `check`: when the list was made, if an earlier run has given it to this node. */
+  listMadeMs: v.optional(TIME),
   /** For `mark`: the list lacks more than the run allows. */
   isOverLimit: v.optional(v.boolean()),
   /** For `delete`: the blobs of which the node has no replica any more. */

@@ -72,6 +72,7 @@ const BLOB_PROBES = [
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ run: "{run}", keys: [BLOB_HASH], dry_run: true }),
   }),
+  http("POST /blobs/clean-up/keep/", { body: { keys: [BLOB_HASH] } }),
   http("PUT /cache/entry", { body: "artifact" }),
   http("GET /cache/entry"),
   http("PROPFIND /cache/entry", { headers: { depth: "0" } }),

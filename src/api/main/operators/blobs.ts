@@ -3,7 +3,6 @@ import { CLEAN_UP_DEFAULTS } from "../../../client/clean-up.ts";
 import { CaskError } from "../../../core/errors.ts";
 import { parseKey } from "../../../core/key.ts";
 import { DAY_MS } from "../../../core/limits.ts";
-import { LIST_ID_MAX_CHARS } from "../../../dht/peer/clean-up-protocol.ts";
 import { isAmount, type Json } from "../../../dht/peer/protocol.ts";
 import { parseHasRequest } from "../../../dht/peer/repair-protocol.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
@@ -31,6 +30,9 @@ export function blobRoutes(context: OperatorContext): Router {
   router.post(expressPath("clean-up-delete"), async (req, res) => {
     await deleteUnused(context, await operation(context, req, res), res);
   });
+  router.post(expressPath("clean-up-keep"), async (req, res) => {
+    await keepListed(context, await operation(context, req, res), res);
+  });
   return router;
 }
 
@@ -42,8 +44,8 @@ async function beginCleanUp({ cleanUp, blobCounter }: OperatorContext, given: Js
   if (typeof upTo !== "number" || upTo < 0 || upTo > 1) {
     throw new CaskError("BAD_REQUEST", "up_to: expected a share from 0 to 1, such as 0.4");
   }
-  if (list !== undefined && (typeof list !== "string" || list.length > LIST_ID_MAX_CHARS)) {
-    throw new CaskError("BAD_REQUEST", `list: expected a digest of the list, of up to ${LIST_ID_MAX_CHARS} characters`);
+  if (list !== undefined && (typeof list !== "string" || list === "")) {
+    throw new CaskError("BAD_REQUEST", "list: expected a text that identifies this export, and no other");
   }
   const signal = closeSignal(res);
   const stored = upTo < 1 ? await blobCounter.count(signal) : undefined;
@@ -58,6 +60,12 @@ async function deleteUnused({ cleanUp }: OperatorContext, given: Json, res: Resp
   if (typeof isDryRun !== "boolean") throw new CaskError("BAD_REQUEST", "dry_run: expected true or false");
   const options = { listAgeMs: durationIn(given, "list_age_ms") ?? 0, isDryRun, signal: closeSignal(res) };
   sendJson(res, 200, await cleanUp.deleteBatch(String(given["run"]), parseHasRequest(given), options));
+}
+
+/** `POST /blobs/clean-up/keep/` */
+async function keepListed({ cleanUp }: OperatorContext, given: Json, res: Response): Promise<void> {
+  assertKnown("field", Object.keys(given), ["keys", "secret"]);
+  sendJson(res, 200, { has_marks: await cleanUp.keep(parseHasRequest(given)) });
 }
 
 function durationIn(given: Json, field: string): number | undefined {

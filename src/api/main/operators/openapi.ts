@@ -230,6 +230,14 @@ const cleanUpPaths = {
       }),
     ),
   },
+  [openApiPath("clean-up-keep")]: {
+    post: operation(
+      "keepBlobs",
+      "Withdraw the marks of blobs that are in use",
+      { 200: { description: "Their marks count no more", content: json("KeptBlobs") } },
+      jsonBody(["keys"], { keys: { type: "array", items: key, maxItems: 1_000 } }),
+    ),
+  },
   [openApiPath("clean-up-delete")]: {
     post: operation(
       "deleteUnusedBlobs",

@@ -60,6 +60,7 @@ export const RESPONSES = {
     ),
   ),
   BegunCleanUp: v.strictObject({ run: v.string() }),
+  KeptBlobs: v.strictObject({ has_marks: v.boolean() }),
   CleanUpResult: v.pipe(
     v.strictObject({
       deleted: v.array(key),

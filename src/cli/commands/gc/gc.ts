@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { Cask } from "../../../client/cask-on-node.ts";
-import { CLEAN_UP_DEFAULTS } from "../../../client/clean-up.ts";
+import { CLEAN_UP_DEFAULTS, keepBlobs } from "../../../client/clean-up.ts";
 import { SystemClock } from "../../../core/async/clock.ts";
 import { CaskError } from "../../../core/errors.ts";
 import { formatCount, formatNumber } from "../../../core/format.ts";
@@ -11,6 +11,8 @@ import { Passes } from "./passes.ts";
 import { amountOf, percentOf, Tally } from "./tally.ts";
 import { readUsedList } from "./used-list.ts";
 
+const NO_AGE = "a list from a pipe has no age. Give it as a file, or say when it was exported, as with --made-at now";
+
 export interface GcOptions {
   readonly keep: string;
   readonly olderThan: string;
@@ -20,34 +22,35 @@ export interface GcOptions {
   readonly yes?: boolean;
 }
 
-/** `cask gc`. It judges the whole list before it changes anything. */
+/** `cask gc`. It judges the whole list before it marks or deletes anything. */
 export async function collectGarbage(cask: Cask, terminal: Terminal, options: GcOptions): Promise<void> {
   const { olderThanMs, upTo } = parseOptions(options);
   const clock = new SystemClock();
   const { hashes, madeMs } = await readUsedList(options.keep, options.madeAt, clock.wallMs());
+  // Even a list that is refused saves the blobs that it names.
+  if (!options.dryRun) await keepBlobs(cask.requests, hashes.keys());
   // This command has the exact share, so the nodes need not estimate it.
-  const cleanUp = await cask.beginCleanUp({ olderThanMs, upTo: 1, list: digestOf(hashes) });
+  const cleanUp = await cask.beginCleanUp({ olderThanMs, upTo: 1, list: digestOf(hashes, madeMs) });
   // Taken after the response, so that a slow request makes the list look older, and never newer. A list of unknown age
   // counts as older than every mark.
   const listAgeMs = Math.max(0, Math.ceil(clock.wallMs() - (madeMs ?? 0)));
   const passes = new Passes({ cask, terminal, cleanUp, hashes, listAgeMs, clock });
-  if (options.dryRun) return dryRun(passes, terminal, hashes, upTo);
+  if (options.dryRun) {
+    if (madeMs === undefined) terminal.note(`no blob counts as due, because ${NO_AGE}`);
+    return dryRun(passes, terminal, hashes, upTo);
+  }
 
   const found = await (options.yes ? passes.count() : passes.preview());
   terminal.note(describeList(found, hashes));
   assertBelongs(found, hashes);
   const excess = upTo === undefined ? undefined : excessOf(found, hashes, upTo);
-  if (excess) throw new CaskError("BAD_REQUEST", `nothing was changed, because ${excess}`);
+  if (excess) throw new CaskError("BAD_REQUEST", `nothing was marked or deleted, because ${excess}`);
   if (!options.yes && found.amounts.unused.count > 0) await confirm(found, terminal);
 
   const done = await run(passes, terminal);
   await terminal.result(jsonOf(done, hashes), done.describeOutcome(false));
   if (madeMs === undefined && done.amounts.recent.count > 0 && done.due && done.due.firstMs <= clock.wallMs()) {
-    throw new CaskError(
-      "BAD_REQUEST",
-      "marked blobs are due, but none was deleted, because a list from a pipe has no age. " +
-        "Give it as a file, or say when it was exported, as with --made-at now",
-    );
+    throw new CaskError("BAD_REQUEST", `marked blobs are due, but none was deleted, because ${NO_AGE}`);
   }
 }
 
@@ -66,8 +69,8 @@ function parseOptions({ keep, olderThan, upTo, yes, dryRun }: GcOptions) {
   return { olderThanMs, upTo: percent / 100 };
 }
 
-function digestOf(hashes: KeyTable): string {
-  const digest = createHash("sha256");
+function digestOf(hashes: KeyTable, madeMs: number | undefined): string {
+  const digest = createHash("sha256").update(String(madeMs));
   for (const key of hashes.keys()) digest.update(key);
   return digest.digest("hex");
 }
@@ -107,7 +110,7 @@ function assertBelongs(found: Tally, hashes: KeyTable): void {
   if (missingCountOf(found, hashes) <= listed.count) return;
   throw new CaskError(
     "BAD_REQUEST",
-    `nothing was changed, because the cluster has only ${formatNumber(listed.count)} of the ` +
+    `nothing was marked or deleted, because the cluster has only ${formatNumber(listed.count)} of the ` +
       `${formatCount(hashes.count, "blob")} in the list. Check that the list and the address belong together`,
   );
 }
@@ -122,15 +125,17 @@ function excessOf(found: Tally, hashes: KeyTable, upTo: number): string | undefi
   if (neededShare <= upTo + Number.EPSILON) return undefined;
   const problem =
     neededShare === unusedShare
-      ? `the list lacks ${found.describeShare()}`
+      ? `the list lacks ${found.describeShare()}, counting those that are marked already`
       : `the cluster lacks ${percentOf(missingShare)} of the list`;
-  return `${problem}. Check the query that makes the list. If it is right, add --up-to ${percentOf(neededShare)}`;
+  // Marked blobs count until they are deleted, so the next run of a job may need more.
+  const advised = Math.min(100, 10 * Math.ceil(10 * neededShare + 0.5));
+  return `${problem}. Check the query that makes the list. If it is right, add --up-to ${advised}%`;
 }
 
 async function confirm(found: Tally, terminal: Terminal): Promise<void> {
   terminal.note(found.describeOutcome(true));
   const question = `The list lacks ${found.describeShare()}. Go on?`;
-  if (!(await terminal.confirm(question))) throw new CaskError("BAD_REQUEST", "nothing was changed");
+  if (!(await terminal.confirm(question))) throw new CaskError("BAD_REQUEST", "nothing was marked or deleted");
 }
 
 async function run(passes: Passes, terminal: Terminal): Promise<Tally> {

@@ -86,7 +86,7 @@ function none(): Amount {
   return { count: 0, bytes: 0 };
 }
 
-/** Rounds up, so that the result is enough as a value for `--up-to`. */
+/** Rounds up, so that a share above a limit never looks equal to it. */
 export function percentOf(share: number): string {
   return `${Math.ceil(Number((1_000 * share).toFixed(9))) / 10}%`;
 }

@@ -2,15 +2,15 @@
  * The standalone blobs that the list of a clean-up has lacked. Each node writes its own marks, and never replicates
  * them. `model/objects/standalone/clean-up/coordinator.ts` has the protocol.
  *
- * Nobody tells a node which blobs a list names. Instead, each run renews the marks of those that it lacks, and a mark
- * that the last run has not renewed has *lapsed*. So a run that breaks off can only delay a deletion.
+ * A program knows only the blobs that its list lacks. So each run renews the marks of these, and a mark that the last
+ * list has not renewed has *lapsed*. A run that breaks off can therefore only delay a deletion.
  */
 
 import { hexOf, type Key, keyOfHex } from "../../../core/key.ts";
 import type { CleanUpRun, Finding, UnlistedBlob } from "../../../dht/peer/clean-up-protocol.ts";
 import type { Tombstone } from "../../../dht/peer/peer.ts";
 import type { BlobUse } from "../../../dht/replica/blob-fates.ts";
-import { recall, remember } from "./local-state.ts";
+import { recall, remember, renewToken, tokens } from "./local-state.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { addTombstone, createTombstones, hasTombstones, removeTombstone, storedTombstoneOf } from "./tombstones.ts";
 
@@ -27,6 +27,9 @@ const SCHEMA = `
 
 const LAST_RUN = "clean-up";
 
+/** Stands in the column `run` of a mark that has lapsed because a list has named its blob. */
+const NO_RUN = -1;
+
 /** Keeps one transaction, and the log that it needs on a full disk, small. */
 const SWEEP_COUNT = 10_000;
 
@@ -37,7 +40,11 @@ export interface LocalRun extends CleanUpRun {
 }
 
 /** The last run that has marked here, and what its list has lacked so far. */
-interface LastRun extends Pick<LocalRun, "id" | "list" | "removals"> {
+interface LastRun extends Pick<LocalRun, "id" | "begunMs" | "removals"> {
+  /** See `renewTokenAndRun`. */
+  readonly tokens: string;
+  /** The earliest time that any run has given for the list. Clocks may have jumped since the first one. */
+  readonly listMadeMs?: number;
   readonly count: number;
   readonly bytes: number;
   readonly isOverLimit: boolean;
@@ -69,12 +76,46 @@ export function tombstoneOf(db: SqliteFile, blobHash: Key): Tombstone | null {
   return tombstone && rowOf(db, blobHash) ? { ...tombstone, isPartial: true } : tombstone;
 }
 
+/** Returns undefined if all marks have lapsed. */
+function lastRunFor(db: SqliteFile, run: LocalRun): LastRun | undefined {
+  const last = recall<LastRun>(db, LAST_RUN);
+  const isValid = last && !last.isOverLimit && last.removals === run.removals;
+  return isValid ? last : undefined;
+}
+
+function tokensOf(db: SqliteFile): string {
+  return tokens(db).sort().join();
+}
+
+/**
+ * An earlier release leaves the marks alone when it serves or stores their blobs, so they must lapse if it has run here
+ * in between. It renews the generation tokens at its start, and only this release takes the last run along.
+ */
+export function renewTokenAndRun(db: SqliteFile, token: string, former: string | null): void {
+  const last = lastRunOfThisRelease(db);
+  renewToken(db, token, former);
+  if (last) remember(db, LAST_RUN, { ...last, tokens: tokensOf(db) } satisfies LastRun);
+}
+
+/** Forgets the last run if the tokens have changed without it. Only the writer sees both at one moment. */
+function lastRunOfThisRelease(db: SqliteFile): LastRun | undefined {
+  const last = recall<LastRun>(db, LAST_RUN);
+  if (!last) return undefined;
+  if (last.tokens === tokensOf(db)) return last;
+  remember(db, LAST_RUN, null);
+  return undefined;
+}
+
 /** Returns a test for whether a mark still counts in this run, given the run that has last renewed it. */
 function validityIn(db: SqliteFile, run: LocalRun): (renewedBy: number) => boolean {
-  const last = recall<LastRun>(db, LAST_RUN);
-  if (!last || last.isOverLimit || last.removals !== run.removals) return () => false;
+  const last = lastRunFor(db, run);
   // The same list again names no further blob. So a run that broke off can be repeated without losing its marks.
-  return (renewedBy) => last.list === run.list || renewedBy === last.id;
+  return (renewedBy) => last !== undefined && renewedBy !== NO_RUN && (last.id === run.id || renewedBy === last.id);
+}
+
+export function knownListMadeMs(db: SqliteFile, run: LocalRun): number | undefined {
+  const last = lastRunFor(db, run);
+  return last?.id === run.id ? last.listMadeMs : undefined;
 }
 
 export function marksOf(db: SqliteFile, run: LocalRun, blobHashes: readonly Key[]): Finding["mark"][] {
@@ -90,7 +131,9 @@ export function marksOf(db: SqliteFile, run: LocalRun, blobHashes: readonly Key[
  * until it is null.
  */
 export function enterRun(db: SqliteFile, run: LocalRun, afterHex: string): string | null {
-  if (recall<LastRun>(db, LAST_RUN)?.id === run.id) return null;
+  const former = lastRunOfThisRelease(db);
+  const wasStopped = former?.isOverLimit && former.id === run.id && former.begunMs === run.begunMs;
+  if (wasStopped || lastRunFor(db, run)?.id === run.id) return null;
   db.exec(SCHEMA);
   createTombstones(db);
   const isValid = validityIn(db, run);
@@ -99,8 +142,9 @@ export function enterRun(db: SqliteFile, run: LocalRun, afterHex: string): strin
   for (const row of rows) if (!isValid(row.run)) removeMark(db, keyOfHex(row.hex));
   const last = rows[SWEEP_COUNT - 1];
   if (last) return last.hex;
-  const { id, list, removals } = run;
-  remember(db, LAST_RUN, { id, list, removals, count: 0, bytes: 0, isOverLimit: false } satisfies LastRun);
+  const { id, begunMs, removals } = run;
+  const entered = { id, begunMs, removals, tokens: tokensOf(db), count: 0, bytes: 0, isOverLimit: false };
+  remember(db, LAST_RUN, entered satisfies LastRun);
   return null;
 }
 
@@ -108,9 +152,9 @@ export function enterRun(db: SqliteFile, run: LocalRun, afterHex: string): strin
  * Marks blobs, or renews their marks, for the run that was entered last. Returns false if its list has lacked more than
  * it may. All marks then lapse, so that a job which repeats such a list never gets further.
  */
-export function markBlobs(db: SqliteFile, run: LocalRun, blobs: readonly UnlistedBlob[]): boolean {
-  const last = recall<LastRun>(db, LAST_RUN);
-  if (last?.id !== run.id || last.isOverLimit) return false;
+export function markBlobs(db: SqliteFile, run: LocalRun, blobs: readonly UnlistedBlob[], madeMs: number): boolean {
+  const last = lastRunFor(db, run);
+  if (last?.id !== run.id) return false;
   let { count, bytes } = last;
   for (const { key, sizeBytes, isNew } of blobs) {
     const row = rowOf(db, key);
@@ -118,12 +162,21 @@ export function markBlobs(db: SqliteFile, run: LocalRun, blobs: readonly Unliste
       count++;
       bytes += sizeBytes;
     }
-    const sinceMs = isNew ? db.nowMs : (row?.since_ms ?? db.nowMs);
+    const sinceMs = isNew || row?.run === NO_RUN ? db.nowMs : (row?.since_ms ?? db.nowMs);
     db.run("INSERT OR REPLACE INTO clean_up_marks VALUES (unhex(?), ?, ?)", hexOf(key), run.id, sinceMs);
   }
   const isOverLimit = run.limit !== undefined && (count > run.limit.count || bytes > run.limit.bytes);
-  remember(db, LAST_RUN, { ...last, count, bytes, isOverLimit } satisfies LastRun);
+  const listMadeMs = Math.min(madeMs, last.listMadeMs ?? madeMs);
+  remember(db, LAST_RUN, { ...last, begunMs: run.begunMs, listMadeMs, count, bytes, isOverLimit } satisfies LastRun);
   return !isOverLimit;
+}
+
+/** Lets the marks of listed blobs lapse. Returns false if this node has no marks at all. */
+export function lapseMarks(db: SqliteFile, blobHashes: readonly Key[]): boolean {
+  if (!hasMarks(db)) return false;
+  const update = "UPDATE clean_up_marks SET run = ? WHERE hash = unhex(?)";
+  for (const blobHash of blobHashes) db.run(update, NO_RUN, hexOf(blobHash));
+  return true;
 }
 
 /** Writes tombstones beside the marks that this run has renewed, and that are old enough. Returns their blobs. */
@@ -133,8 +186,7 @@ export function condemnBlobs(
   blobHashes: readonly Key[],
   { markedByMs, memberCount }: { readonly markedByMs: number; readonly memberCount: number },
 ): Key[] {
-  const last = recall<LastRun>(db, LAST_RUN);
-  if (last?.id !== run.id || last.isOverLimit || last.removals !== run.removals) return [];
+  if (lastRunFor(db, run)?.id !== run.id) return [];
   const condemned = blobHashes.filter((blobHash) => {
     const row = rowOf(db, blobHash);
     return row?.run === run.id && row.since_ms !== null && row.since_ms <= markedByMs;

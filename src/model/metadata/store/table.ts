@@ -43,7 +43,7 @@ const QUERIES = {
   ...pick(vectors, "versionVector", "purged", "has", "expanded", "areCovered", "countSearched", "countChanges"),
   ...pick(gc, "ended", "endedParts", "expired", "bannedBlobs", "isDeleted", "hasEnded"),
   ...pick(gc, "deletionOf", "nextCollectedBlob", "hasDeletedBlobs", "hasOldDeletions", "bansSince"),
-  ...pick(marks, "hasCleanedUp", "isEndangered", "marksOf", "tombstoneOf"),
+  ...pick(marks, "hasCleanedUp", "isEndangered", "marksOf", "knownListMadeMs", "tombstoneOf"),
   ...pick(horizons, "horizonMs", "purgedMs", "lastPurgeMs", "purgeMark", "knownSinceMs", "bornMs"),
   ...pick(purgedPlaces, "hasPurgedPlaces", "purgedPage", "countInPlace"),
   ...pick(outgoing, "answer", "changes"),
@@ -113,6 +113,7 @@ const DESPITE_BACKLOG: ReadonlySet<string> = new Set<keyof typeof QUERIES>([
   "hasCleanedUp",
   "isEndangered",
   "marksOf",
+  "knownListMadeMs",
   "tombstoneOf",
   // No answer depends on these.
   "greatestId",

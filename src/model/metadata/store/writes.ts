@@ -119,6 +119,7 @@ export const WRITES = {
   forgetOldDeletions: write(gc.forgetOldDeletions, LONG, LOCAL),
   enterRun: write(marks.enterRun, LONG, LOCAL, ANY_TIME),
   markBlobs: write(marks.markBlobs, LONG, LOCAL, ANY_TIME),
+  lapseMarks: write(marks.lapseMarks, LOCAL, ANY_TIME),
   condemnBlobs: write(marks.condemnBlobs, LONG, LOCAL, ANY_TIME),
   finishBlobs: write(marks.finishBlobs, LONG, LOCAL, ANY_TIME),
   noteBlobUse: write(marks.noteBlobUse, LOCAL, ANY_TIME),
@@ -144,7 +145,7 @@ export const WRITES = {
   markComplete: write(localState.markComplete, LOCAL),
   markIncomplete: write(localState.markIncomplete, LOCAL, ANY_TIME),
   remember: write(localState.remember, LOCAL, ANY_TIME),
-  renewToken: write(localState.renewToken, HALF_BALLAST, LOCAL, ANY_TIME, { renewsToken: false }),
+  renewToken: write(marks.renewTokenAndRun, HALF_BALLAST, LOCAL, ANY_TIME, { renewsToken: false }),
   noteSettled: write(localState.noteSettled, HALF_BALLAST, LOCAL, ANY_TIME, {
     isSynced: false,
     renewsToken: false,

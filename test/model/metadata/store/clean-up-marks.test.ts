@@ -1,6 +1,7 @@
 import { type Key, keyOfBytes } from "../../../../src/core/key.ts";
 import { DAY_MS } from "../../../../src/core/limits.ts";
 import type { LocalRun } from "../../../../src/model/metadata/store/clean-up-marks.ts";
+import { renewToken } from "../../../../src/model/metadata/store/local-state.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";
 
 const keyOf = (name: string | number) => keyOfBytes(Buffer.from(String(name)));
@@ -14,15 +15,15 @@ beforeEach(() => {
 afterEach(() => table.close());
 
 function runOf(id: number, more: Partial<LocalRun> = {}): LocalRun {
-  return { id, list: `list ${id}`, begunMs: id, olderThanMs: 0, members: "", removals: "", ...more };
+  return { id, begunMs: id, olderThanMs: 0, members: "", removals: "", ...more };
 }
 
-/** Marks blobs of one byte, at the time that is the id of the run. */
+/** Marks blobs of one byte, with a list that is as new as its run. */
 function mark(run: LocalRun, keys: readonly Key[]): boolean {
-  table.nowMs = run.id;
+  table.nowMs = run.begunMs;
   for (let after: string | null = ""; after !== null;) after = table.enterRun(run, after);
   const blobs = keys.map((key) => ({ key, sizeBytes: 1, isNew: false }));
-  return table.markBlobs(run, blobs);
+  return table.markBlobs(run, blobs, run.begunMs);
 }
 
 function condemn(run: LocalRun, markedByMs: number): Key[] {
@@ -40,8 +41,32 @@ test("a mark keeps its time while each list lacks its blob, and lapses when one 
 test("a run that has broken off loses no mark if its list is given again", () => {
   mark(runOf(1), [A, B]);
   mark(runOf(2), [A]);
-  mark(runOf(3, { list: "list 2" }), [A, B]);
+  mark(runOf(2, { begunMs: 3 }), [A, B]);
   expect(table.marksOf(runOf(4), [A, B])).toEqual([1, 1]);
+});
+
+test("a list that is given again keeps the time that it had first", () => {
+  mark(runOf(1), [A]);
+  mark(runOf(1, { begunMs: 9 }), [A]);
+  expect(table.knownListMadeMs(runOf(1))).toBe(1);
+  expect(table.knownListMadeMs(runOf(2))).toBeUndefined();
+});
+
+test("the mark of a blob that a refused list has named counts anew", () => {
+  mark(runOf(1), [A, B]);
+  table.lapseMarks([A]);
+  expect(table.marksOf(runOf(1), [A, B])).toEqual([null, 1]);
+  mark(runOf(1, { begunMs: 5 }), [A, B]);
+  expect(table.marksOf(runOf(2), [A, B])).toEqual([5, 1]);
+});
+
+test("marks outlast a restart, but not one with an earlier release", () => {
+  mark(runOf(1), [A]);
+  table.renewToken("first", null);
+  expect(table.marksOf(runOf(2), [A])).toEqual([1]);
+  renewToken(table, "of the earlier release", "first");
+  table.renewToken("third", "of the earlier release");
+  expect(table.marksOf(runOf(2), [A])).toEqual([null]);
 });
 
 test("lapsed marks are dropped, however many there are", () => {
@@ -66,10 +91,11 @@ test.each([
   const run = runOf(2, { limit });
   expect(mark(run, [A])).toBe(true);
   expect(mark(run, [A])).toBe(true);
-  expect(mark(run, [B])).toBe(false);
-  expect(mark(run, [])).toBe(false);
+  const repeated = { ...run, begunMs: 3 };
+  expect(mark(repeated, [B])).toBe(false);
+  expect(mark(repeated, [])).toBe(false);
   expect(condemn(run, 9)).toEqual([]);
-  expect(table.marksOf(runOf(3, { list: run.list }), [A, B])).toEqual([null, null]);
+  expect(table.marksOf(runOf(2, { begunMs: 4 }), [A, B])).toEqual([null, null]);
 });
 
 test("a download leaves a trace for the next run, and an upload leaves none", () => {

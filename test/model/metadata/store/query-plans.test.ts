@@ -157,7 +157,7 @@ function runBackgroundWork(): void {
   table.beginRemoval(0, 99, nowMs);
   table.endRemoval(table.beginRemoval(nowMs, 99).map(({ id }) => id));
   table.purge(nowMs, table.versionVector(), 9);
-  table.enterRun({ id: 1, list: "", begunMs: 0, olderThanMs: 0, members: "", removals: "" }, "");
+  table.enterRun({ id: 1, begunMs: 0, olderThanMs: 0, members: "", removals: "" }, "");
   addTombstone(table, keyOfBytes(Buffer.from("collected")), { run: 1, memberCount: 1 });
   table.hasOldDeletions(nowMs);
   table.forgetOldDeletions(nowMs, 9);

@@ -118,7 +118,14 @@ describe("on one node", () => {
     expect(await outcomesOf(unused)).toEqual(["marked", "marked", "marked", "marked"]);
   });
 
-  test("a list that looks wrong changes nothing", async () => {
+  test("a list that is refused saves the blobs that it names, and delays no other", async () => {
+    const [named = "", other = ""] = unused;
+    await gc();
+    await expect(gc("--yes", [...used, named])).rejects.toThrow("--up-to");
+    expect(await outcomesOf([named, other])).toEqual(["marked", "deleted"]);
+  });
+
+  test("a list that looks wrong marks nothing", async () => {
     const foreign = ["1", "2", "3"].map((digit) => digit.repeat(40));
     const all = [...used, ...unused];
     await expect(gc(undefined, [])).rejects.toThrow("the list is empty");
@@ -193,7 +200,7 @@ describe("on one node", () => {
     const batch = { ...((await begun.json()) as object), keys: unused };
     expect((await post("", {}, {})).status).toBe(403);
     expect((await post("delete/", batch, {})).status).toBe(403);
-    for (const wrong of [{ up_to: 40 }, { older_than_ms: 2 ** 53 - 1 }, { list: 1 }]) {
+    for (const wrong of [{ up_to: 40 }, { older_than_ms: 2 ** 53 - 1 }, { list: "" }]) {
       expect((await post("", wrong)).status).toBe(400);
     }
     for (const wrong of [{ dry_run: "yes" }, { run: "x" }, { list_age_ms: -1 }]) {

@@ -92,8 +92,7 @@ export class Clients {
     if (kind === "stale" && lists.length > 0) return site.pick(lists.slice(-3));
     const named = this.contents.filter((_content, i) => (kind === "wrong" ? site.chance(0.3) : i < CONTENTS_COUNT / 4));
     const keys = named.map(({ blob }) => blob.key);
-    const id = createHash("sha1").update(keys.join()).digest("hex");
-    const list = { id, named: new Set(keys), madeMs: site.cluster.time.nowMs };
+    const list = { id: `list ${lists.length}`, named: new Set(keys), madeMs: site.cluster.time.nowMs };
     lists.push(list);
     return list;
   }
@@ -102,6 +101,12 @@ export class Clients {
   async cleanUp(list: List, olderThanMs: number, beforeBatch: (batch: readonly Content[]) => void): Promise<boolean> {
     const { site } = this;
     const { cluster, ledger } = site;
+    // A program has no list of the hashes in use, and leaves out this step.
+    if (site.chance(0.5)) {
+      const kept = await site.ask((run) => run.parts.cleanUp.coordinator.keep([...list.named]));
+      if (kept instanceof CaskError) return this.refused("clean-up refused", kept);
+      ledger.noteNamed(list.named);
+    }
     const token = await site.ask((run) => run.parts.cleanUp.coordinator.begin({ olderThanMs, list: list.id }, signal));
     if (token instanceof CaskError) return this.refused("clean-up refused", token);
     const run = {

@@ -30,7 +30,7 @@ export const CLEAN_UP_MUTANTS = [
   {
     name: "clean-up-trusts-its-check",
     what: "a node deletes a replica that was used after its tombstone was written",
-    hunter: "clean-up",
+    test: "test/model/objects/standalone/blob-reads.test.ts",
     edits: [
       {
         file: "src/dht/replica/local-peer.ts",
@@ -47,7 +47,7 @@ export const CLEAN_UP_MUTANTS = [
       {
         file: `${FOLDER}/blob-reads.ts`,
         from: "await Promise.any(live.map((node) => this.spareAt(node, key)));",
-        to: "",
+        to: "false;",
       },
     ],
   },
@@ -61,13 +61,13 @@ export const CLEAN_UP_MUTANTS = [
     name: "marks-never-lapse",
     what: "a list that names a blob leaves its mark",
     hunter: "clean-up",
-    edits: [{ file: MARKS, from: "last.list === run.list || renewedBy === last.id", to: "true" }],
+    edits: [{ file: MARKS, from: "last.id === run.id || renewedBy === last.id", to: "true" }],
   },
   {
     name: "stale-list-counts-as-new",
     what: "a run ignores when its list was made",
     hunter: "clean-up",
-    edits: [{ file: `${FOLDER}/coordinator.ts`, from: "run.begunMs - listAgeMs - ", to: "run.begunMs - " }],
+    edits: [{ file: `${FOLDER}/coordinator.ts`, from: "run.begunMs - listAgeMs, ...knownTimesMs", to: "run.begunMs" }],
   },
   {
     name: "cache-keeps-marked-blobs",

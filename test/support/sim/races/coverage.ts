@@ -23,7 +23,11 @@ export const WITHOUT_CASE: Readonly<Record<string, readonly string[]>> = {
     "POST /backup/missing/",
     "PUT /backup/<key>/",
   ],
-  "The campaign clean-up judges it beside uploads.": ["POST /blobs/clean-up/", "POST /blobs/clean-up/delete/"],
+  "The campaign clean-up judges it beside uploads.": [
+    "POST /blobs/clean-up/",
+    "POST /blobs/clean-up/delete/",
+    "POST /blobs/clean-up/keep/",
+  ],
   "It operates the cluster, and changes no object, bucket or access key.": [
     "POST /heartbeat/",
     "POST /webhooks/",

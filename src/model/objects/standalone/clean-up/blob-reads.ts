@@ -40,17 +40,24 @@ export class BlobReads {
     await get.size(key); // a blob that is gone must keep its tombstone
     try {
       const live = view().nodes.filter((node) => node.live);
-      await Promise.any(live.map((node) => this.spareAt(node, key)));
-      await fates.noteUse(key, "answer");
+      const isNoted = await Promise.any(live.map((node) => this.spareAt(node, key)));
+      // If the disk here is full, another member's note is enough. The next download then asks again.
+      await fates.noteUse(key, "answer").catch((error: unknown) => {
+        if (!isNoted) throw error;
+      });
     } catch (error) {
-      const problem = `${key} could not be saved from a clean-up, which has marked it or is deleting it`;
-      throw new CaskError("DONT_KNOW", `${problem}. Try again at another node, or upload it`, error);
+      const problem = `a clean-up has marked ${key} or is deleting it, and no node with a replica can note this use`;
+      throw new CaskError("DONT_KNOW", `${problem}. Try again, and check "cask status" for full disks`, error);
     }
   }
 
-  /** Resolves if the member has spared a replica, or keeps no marks: no clean-up can delete beside such a member. */
-  private async spareAt(node: ViewNode, key: Key): Promise<void> {
+  /**
+   * Resolves with true if the member has spared a replica, and with false if it keeps no marks: no clean-up can delete
+   * beside such a member.
+   */
+  private async spareAt(node: ViewNode, key: Key): Promise<boolean> {
     const answer = await askMember(this.options, node, { step: "spare", key });
     if (answer && !answer.isSpared) throw new Error(`${node.baseUrl} has no replica`);
+    return answer !== null;
   }
 }

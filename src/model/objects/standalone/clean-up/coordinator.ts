@@ -24,6 +24,7 @@
  * reported as deleted. The next run deletes the rest, or marks it again if repair has been faster.
  */
 
+import { hash } from "node:crypto";
 import * as v from "valibot";
 import { CaskError, messageOf } from "../../../../core/errors.ts";
 import { formatBytes, formatCount } from "../../../../core/format.ts";
@@ -98,20 +99,30 @@ export class CleanUpCoordinator {
     signal: AbortSignal,
   ): Promise<string> {
     const { view, metastore, random } = this.options;
-    const id = Number.parseInt(random.hex(ID_BYTES), 16);
-    const undated = { id, list: list ?? `run ${id}`, begunMs: 0, olderThanMs, limit, members: view().membersDigest };
+    const id = hash("sha256", list ?? random.hex(ID_BYTES), "buffer").readUIntBE(0, ID_BYTES);
+    const undated = { id, begunMs: 0, olderThanMs, limit, members: view().membersDigest };
     await this.askAll({ step: "check", run: undated, keys: [] }, signal);
     const run: CleanUpRun = { ...undated, begunMs: metastore.clock.exactMs() };
     return Buffer.from(JSON.stringify(run)).toString("base64url");
+  }
+
+  /**
+   * Saves blobs that a list names, even if its run is then refused. One member is enough for that, so it works while
+   * others are down. Returns false if there are no marks here, and so no need to send further blobs.
+   */
+  keep(keys: readonly Key[]): Promise<boolean> {
+    return this.options.metastore.write("lapseMarks", keys);
   }
 
   /** Marks or deletes blobs that the list lacks. It may be repeated, also after nodes have restarted. */
   async deleteBatch(token: string, keys: readonly Key[], options: BatchOptions): Promise<BatchResult> {
     const { listAgeMs, isDryRun, signal } = options;
     const run = parseRun(token);
-    const markedByMs = run.begunMs - listAgeMs - run.olderThanMs;
-    const checked = await this.check(run, [...new Set(keys)], signal);
-    if (!isDryRun) await this.mark(run, checked, signal);
+    const { checked, knownTimesMs } = await this.check(run, [...new Set(keys)], signal);
+    // A list that is given again is no newer than the first time, even if the clocks have jumped since.
+    const listMadeMs = Math.min(run.begunMs - listAgeMs, ...knownTimesMs);
+    const markedByMs = listMadeMs - run.olderThanMs;
+    if (!isDryRun) await this.mark(run, checked, listMadeMs, signal);
 
     const nowMs = this.options.metastore.clock.exactMs();
     const result: BatchResult = { deleted: [], kept: [] };
@@ -137,25 +148,31 @@ export class CleanUpCoordinator {
     return result;
   }
 
-  private async check(run: CleanUpRun, keys: Key[], signal: AbortSignal): Promise<Checked[]> {
+  private async check(run: CleanUpRun, keys: Key[], signal: AbortSignal) {
     const answers = await this.askAll({ step: "check", run, keys }, signal);
     const ofMembers = [...answers].map(([node, { findings }]) => {
       if (findings?.length !== keys.length) throw unexpectedAnswer(node);
       return findings;
     });
     const nowMs = this.options.metastore.clock.exactMs();
-    return keys.map((key, at) => {
+    const checked = keys.map((key, at) => {
       const findings = ofMembers.map((each) => each[at] as Finding);
       return combine(key, findings, nowMs);
     });
+    return { checked, knownTimesMs: [...answers.values()].flatMap(({ listMadeMs }) => listMadeMs ?? []) };
   }
 
   /** It also runs for an empty batch, because a list that names all blobs must make their marks lapse. */
-  private async mark(run: CleanUpRun, checked: readonly Checked[], signal: AbortSignal): Promise<void> {
+  private async mark(
+    run: CleanUpRun,
+    checked: readonly Checked[],
+    listMadeMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const blobs = checked
       .filter(({ replica }) => replica === "standalone" || replica === "unreadable")
       .map(({ key, sizeBytes, markedMs }) => ({ key, sizeBytes, isNew: markedMs === null }));
-    for (const [node, { isOverLimit }] of await this.askAll({ step: "mark", run, blobs }, signal)) {
+    for (const [node, { isOverLimit }] of await this.askAll({ step: "mark", run, blobs, listMadeMs }, signal)) {
       if (isOverLimit === undefined) throw unexpectedAnswer(node);
       if (isOverLimit) throw overLimit(run);
     }
@@ -167,7 +184,7 @@ export class CleanUpCoordinator {
     // Before the step, because the hashes are needed to undo it even if it breaks off.
     for (let at = 0; at < keys.length; at += HASHES_PER_LOG_LINE) {
       const some = keys.slice(at, at + HASHES_PER_LOG_LINE);
-      this.options.log.info({ keys: some }, `a clean-up is deleting ${formatCount(some.length, "blob")}`);
+      this.options.log.warn({ keys: some }, `a clean-up is deleting ${formatCount(some.length, "blob")}`);
     }
     const answers = await this.askAll({ step: "delete", run, keys, markedByMs });
     const goneOfMembers = [...answers.values()].map(({ gone }) => new Set(gone));

@@ -58,8 +58,11 @@ export class Participant {
         return { refusal: "knows other members. Try again when they agree" };
       }
       const run = { ...request.run, removals: removals() };
-      if (request.step === "check") return { findings: await this.check(run, request.keys, signal) };
-      if (request.step === "mark") return { isOverLimit: !(await this.mark(run, request.blobs)) };
+      if (request.step === "check") {
+        const findings = await this.check(run, request.keys, signal);
+        return { findings, listMadeMs: metastore.table.knownListMadeMs(run) };
+      }
+      if (request.step === "mark") return { isOverLimit: !(await this.mark(run, request.blobs, request.listMadeMs)) };
       if (request.step === "delete") return { gone: await this.delete(run, request.keys, request.markedByMs) };
       await metastore.write("finishBlobs", run, request.keys);
       return {};
@@ -94,13 +97,13 @@ export class Participant {
   }
 
   /** Returns false if the list lacks more than the run allows. */
-  private async mark(run: LocalRun, blobs: readonly UnlistedBlob[]): Promise<boolean> {
+  private async mark(run: LocalRun, blobs: readonly UnlistedBlob[], listMadeMs: number): Promise<boolean> {
     const { metastore, cache } = this.options;
     metastore.clock.assertExact();
     let after: string | null = "";
     while (after !== null) after = await metastore.write("enterRun", run, after);
     try {
-      return await metastore.write("markBlobs", run, blobs);
+      return await metastore.write("markBlobs", run, blobs, listMadeMs);
     } finally {
       // A download from the cache looks for no mark.
       for (const { key } of blobs) cache.delete(key);
