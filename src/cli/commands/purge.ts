@@ -58,9 +58,9 @@ async function purgeAll(cask: Cask, terminal: Terminal): Promise<void> {
   const answer = await cask.requests.json<PurgeAnswer>(`${pathTo("buckets")}?deleted`, { method: "DELETE" });
   const { unfinished, unerased } = await waitForErasure(cask, terminal);
   const finished = unfinished === null && unerased.length === 0;
-  const what = "the deleted and overwritten objects of all buckets";
+  const what = "the deleted and overwritten objects of all buckets, except the versions that versioning keeps";
   const lines = [
-    finished ? `erased ${what} from every drive` : `purged ${what}`,
+    finished ? `erased from every drive ${what}` : `purged ${what}`,
     ...describeRest(unfinished, unerased),
   ];
   await terminal.result({ ...answer, finished, unerased: unerased.map(withoutPlaces) }, lines);
@@ -81,7 +81,13 @@ async function purgePlace(cask: Cask, terminal: Terminal, place: Place, yes: boo
     lines,
   );
   terminal.note(adviseOnBackups(place, answer));
-  if (!finished || answer.no_such_bucket || (answer.versions?.noncurrent ?? 0) > 0) process.exitCode = 1;
+  if (!finished || answer.no_such_bucket || keepsWhatWasMeant(place, answer)) process.exitCode = 1;
+}
+
+/** Whoever purges one key that has no past has forgotten to delete it. Under a prefix, current objects are usual. */
+function keepsWhatWasMeant(place: Place, { versions }: PurgeAnswer): boolean {
+  if ("blob" in place || !versions) return false;
+  return versions.noncurrent > 0 || (!isPrefix(place) && versions.current > 0 && versions.deleted === 0);
 }
 
 function withoutPlaces({ node, why }: Unerased): Unerased {

@@ -33,6 +33,14 @@ async function putAndDelete(nodes: DiskNodes, name: string): Promise<void> {
   await nodes.run(`rm docs/${name}`);
 }
 
+test("an object that was never deleted", async () => {
+  const nodes = await start();
+  await nodes.cask.bucket("docs").put("env", "a secret");
+  expect(await nodes.run("purge docs/env --yes")).toMatch(/NOT erased, because not deleted.*exit 1$/s);
+  await nodes.cask.bucket("docs").put("env", "no secret");
+  expect(await nodes.run("purge docs/env --yes")).not.toContain("exit 1");
+});
+
 test("a version that versioning keeps", async () => {
   const nodes = await start();
   const s3 = await versionedBucket(nodes, "docs");
@@ -87,8 +95,8 @@ test("the files that MinIO has left, but only for the keys that they have", asyn
     expect(await nodes.run(`purge ${place} --yes`)).toMatch(/^purged .*NOT erased on \S+ MinIO's files in .*exit 1$/s);
   }
   expect(await nodes.run("purge docs/new --yes")).not.toContain("NOT erased");
-  rmSync(join(volume, "docs"), { recursive: true });
-  expect(await nodes.run("purge --all --yes")).toMatch(/^erased .* from every drive/);
+  rmSync(join(volume, "docs/old"), { recursive: true });
+  expect(await nodes.run("purge --all --yes")).toMatch(/^erased from every drive/);
 });
 
 test("a node of Go Cask", () => {

@@ -1,4 +1,4 @@
-import { readdir, stat } from "node:fs/promises";
+import { opendir, readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { fieldsOf } from "../../../core/errors.ts";
 import { digestOfPlace } from "../../../core/place.ts";
@@ -21,8 +21,7 @@ export async function remainsOfMinio(
   volume: string,
   { records }: Pick<MetadataStore, "records">,
 ): Promise<Remains | null> {
-  const entries = await readdir(volume, { withFileTypes: true });
-  if (!entries.some((entry) => entry.isDirectory() && /^[a-z0-9][a-z0-9.-]+$/i.test(entry.name))) return null;
+  if (!(await hasBucketFolder(volume))) return null;
   const why = `MinIO's files in ${volume} are as the takeover has left them. Delete its bucket folders and .minio.sys`;
   const places: string[] = [];
   for (let page = records.keys(PURGED_PLACES, PAGE_COUNT); page.length > 0;) {
@@ -31,6 +30,17 @@ export async function remainsOfMinio(
     page = records.keys(PURGED_PLACES, PAGE_COUNT, page.at(-1));
   }
   return { why, places };
+}
+
+/** An empty folder only declares a bucket. */
+async function hasBucketFolder(volume: string): Promise<boolean> {
+  for (const entry of await readdir(volume, { withFileTypes: true })) {
+    if (!entry.isDirectory() || !/^[a-z0-9][a-z0-9.-]+$/i.test(entry.name)) continue;
+    const folder = await opendir(join(volume, entry.name)).catch(() => null);
+    if (!folder) return true;
+    for await (const _first of folder) return true;
+  }
+  return false;
 }
 
 function mayExist(path: string): Promise<boolean> {
