@@ -19,6 +19,8 @@ export class NetTransport {
   private readonly sockets = new Set<Socket>();
   private server: Server | undefined;
   private udp: UdpSocket | undefined;
+  /** Only beside a socket on `::`. */
+  private udpForIPv4: UdpSocket | undefined;
   private handlers: TransportHandlers = { packet: () => undefined, stream: (stream) => stream.destroy() };
 
   constructor(options: NetTransportOptions) {
@@ -47,10 +49,12 @@ export class NetTransport {
   send(to: Endpoint, packet: Uint8Array): void {
     const host = hostOf(to.addr);
     if (host === "" || to.port === 0) return;
+    const socket = isIPv6(host) ? this.udp : (this.udpForIPv4 ?? this.udp);
     // An IPv6 socket needs IPv4 addresses in mapped notation.
-    const target = isIPv6(this.options.host) && !isIPv6(host) ? `::ffff:${host}` : host;
+    const needsMapping = socket === this.udp && isIPv6(this.options.host) && !isIPv6(host);
+    const target = needsMapping ? `::ffff:${host}` : host;
     // Errors are ignored: UDP may lose any packet, and probes notice.
-    this.udp?.send(packet, to.port, target, () => undefined);
+    socket?.send(packet, to.port, target, () => undefined);
   }
 
   /** Rejects with PEER_FAILED. The signal closes the connection, also after it was established. */
@@ -71,12 +75,14 @@ export class NetTransport {
   }
 
   async stop(): Promise<void> {
-    const { server, udp } = this;
+    const { server } = this;
+    const udpSockets = [this.udp, this.udpForIPv4].filter((udp) => udp !== undefined);
     this.server = undefined;
     this.udp = undefined;
+    this.udpForIPv4 = undefined;
     for (const socket of this.sockets) socket.destroy();
     if (server?.listening) await new Promise<void>((resolve) => server.close(() => resolve()));
-    if (udp) await new Promise<void>((resolve) => udp.close(() => resolve()));
+    for (const udp of udpSockets) await new Promise<void>((resolve) => udp.close(() => resolve()));
   }
 
   private async listen(): Promise<number> {
@@ -87,16 +93,26 @@ export class NetTransport {
     server.listen(port, host);
     await once(server, "listening");
     const bound = (server.address() as AddressInfo).port;
-    const udp = createSocket({ type: isIPv6(host) ? "udp6" : "udp4" });
+    // Node.js makes a TCP socket on `::` dual-stack, but leaves a UDP socket to the system's default, which may be IPv6
+    // only (net.ipv6.bindv6only). So each family gets its own.
+    const isDualStack = host === "::";
+    this.udp = createSocket({ type: isIPv6(host) ? "udp6" : "udp4", ipv6Only: isDualStack });
+    await this.bindUdp(this.udp, host, bound);
+    if (isDualStack) {
+      this.udpForIPv4 = createSocket({ type: "udp4" });
+      await this.bindUdp(this.udpForIPv4, "0.0.0.0", bound);
+    }
+    return bound;
+  }
+
+  private async bindUdp(udp: UdpSocket, host: string, port: number): Promise<void> {
     udp.on("message", (bytes, { address, port: senderPort }) => {
       const addr = addrOf(address);
       if (addr) this.handlers.packet(bytes, { addr, port: senderPort });
     });
-    this.udp = udp;
-    udp.bind(bound, host);
+    udp.bind(port, host);
     await once(udp, "listening");
     udp.on("error", () => undefined); // errors of single packets (ICMP) count as packet loss
-    return bound;
   }
 
   private streamOf(socket: Socket): GossipStream {
