@@ -2,6 +2,7 @@ import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
 import { CaskError } from "../../core/errors.ts";
 import { ALL_INTERFACES, hostIn, isLoopback } from "../../core/system/addresses.ts";
+import { mainAddress } from "./main-address.ts";
 import { addrOf, hostOf } from "./wire/endpoint.ts";
 import type { Endpoint } from "./wire/messages.ts";
 
@@ -17,6 +18,8 @@ export interface OwnEndpointOptions {
   /** Returns the IP addresses of a host. */
   readonly resolve?: (host: string) => Promise<readonly string[]>;
   readonly ownAddresses?: () => readonly string[];
+  /** Chooses among several interfaces. See `mainAddressOf`. */
+  readonly mainAddress?: () => string | undefined;
 }
 
 /** Returns the gossip address that other nodes are given. Rejects with BAD_CONFIG. */
@@ -87,8 +90,10 @@ async function candidatesOf(options: OwnEndpointOptions): Promise<string[]> {
   // Nothing shows whether other machines will join a node without neighbors, so it must be ready for them.
   const mayUseInterface =
     neighborHosts.length === 0 && !advertise && ALL_INTERFACES.includes(host) && !isLoopback(name);
+  if (!mayUseInterface) return [...found];
   const external = ownAddresses().filter((address) => !isLoopback(address) && !address.includes(":"));
-  return mayUseInterface && external.length === 1 ? external : [...found];
+  const chosen = external.length > 1 ? (options.mainAddress ?? mainAddress)() : external[0];
+  return chosen === undefined ? [...found] : [chosen];
 }
 
 /** An address that no interface has is either that of a NAT, or comes from a stale record. */

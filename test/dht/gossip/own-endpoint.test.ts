@@ -25,6 +25,15 @@ test.each<[string, string, OwnEndpointOptions]>([
     nodeWith(["127.0.1.1"], { neighborHosts: ["self"] }),
   ],
   ["its only interface if it has no neighbors", "10.0.0.1", nodeWith(["127.0.1.1"], { neighborHosts: [] })],
+  [
+    "the main one of several interfaces if it has no neighbors",
+    "10.0.0.1",
+    nodeWith(["127.0.1.1"], {
+      neighborHosts: [],
+      ownAddresses: () => ["172.17.0.1", "10.0.0.1"],
+      mainAddress: () => "10.0.0.1",
+    }),
+  ],
   ["localhost if that is its name", "127.0.0.1", nodeWith([], { baseUrl: "http://localhost", neighborHosts: [] })],
 ])("a node announces %s", async (_what, expected, options) => {
   expect(hostOf((await ownEndpoint(options)).addr)).toBe(expected);
