@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import path from "node:path";
-import { type AccessKey, ANONYMOUS } from "../core/access-key.ts";
+import { ANONYMOUS, opensEverything } from "../core/access-key.ts";
 import { syncFolder, systemFiles } from "../dht/storage/fs/file-system.ts";
 import type { Config, Environment } from "./config.ts";
 import { cannotStart } from "./minio/variables.ts";
@@ -38,8 +38,4 @@ export async function rememberAccessKeys(config: Config): Promise<void> {
     else await rm(marker);
     await syncFolder(systemFiles, folder);
   }
-}
-
-function opensEverything({ name, right, buckets }: AccessKey): boolean {
-  return name === ANONYMOUS && right !== "read" && buckets === null;
 }

@@ -121,6 +121,11 @@ function configuredRights(name: string, right: Right, bucket: string | undefined
   return rightsOnlyFor(only, right);
 }
 
+/** Whether the key lets anonymous clients read and write everything. */
+export function opensEverything({ name, right, buckets }: AccessKey): boolean {
+  return name === ANONYMOUS && right !== "read" && buckets === null;
+}
+
 /** Whether the key may operate the cluster. */
 export function administersAll({ name, right, buckets, account }: Omit<AccessKey, "secret">): boolean {
   return right === "admin" && buckets === null && name !== ANONYMOUS && account?.policy === undefined;

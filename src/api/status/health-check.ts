@@ -2,7 +2,7 @@ import { SharedRun } from "../../core/async/shared-run.ts";
 import type { HealthCheck, StatusContext } from "../serving/context.ts";
 import { impactOf } from "./impact.ts";
 import { describe } from "./outlook.ts";
-import { notReadyBecause } from "./readiness.ts";
+import { notReadyBecause, notReadyToStopBecause } from "./readiness.ts";
 import { requestComparisons, type Survey, takeSurvey } from "./survey.ts";
 
 /** Probes need no credentials, so they share surveys, and cause at most one in this time. */
@@ -15,7 +15,8 @@ export function healthCheck(context: StatusContext): HealthCheck {
   return async (check, isStopping) => {
     try {
       const port = check === "main port" ? "main" : "s3";
-      const reason = check === "process" ? null : notReadyBecause(context, port);
+      const reasonOf = isStopping ? notReadyToStopBecause : notReadyBecause;
+      const reason = check === "process" ? null : reasonOf(context, port);
       if (reason !== null) return { status: 503, text: reason };
       const isOfCluster = check === "downloads" || check === "uploads";
       if (!isOfCluster && !isStopping) return OK;

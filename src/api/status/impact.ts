@@ -24,6 +24,8 @@ export interface NodeState {
   readonly domain: string;
   /** The node has just responded. */
   readonly isUp: boolean;
+  /** The node lacks access keys, so it serves its peers, but no clients. */
+  readonly isClosed?: boolean;
   readonly acceptsBlobs: boolean;
   /** The node's drive refuses all writes. It still serves what it has. */
   readonly isFailing: boolean;
@@ -88,6 +90,16 @@ export interface Impact {
   readonly isHarmless: boolean;
 }
 
+const NO_SERVICE = {
+  uploads: false,
+  uploadsByHash: false,
+  lists: false,
+  conditionalWrites: false,
+  downloads: false,
+  servesStale: false,
+  isHarmless: false,
+};
+
 export function awaitsAudit({ audit }: NodeState): boolean {
   return audit === "due" || audit === "pending";
 }
@@ -104,6 +116,7 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   const uploads = writes && meetsQuorum(writers, blobQuorum);
   const conditionalWrites = uploads && lists && decides;
   const mayLoseData = blobs !== "safe" || !isSafe;
+  if (left.length > 0 && left.every(({ isClosed }) => isClosed)) return { ...NO_SERVICE, blobs, mayLoseData };
   return {
     uploads,
     uploadsByHash: writers.length >= cluster.writeQuorum,

@@ -10,10 +10,23 @@ export function notReadyBecause(context: StatusContext, port: Port): string | nu
   return first?.reason ?? null;
 }
 
+/** Like `notReadyBecause`, for the question whether this node may stop. A closed node must, to get its keys. */
+export function notReadyToStopBecause(context: StatusContext, port: Port): string | null {
+  return unreadyConditions(context, port).find(({ code }) => code !== "closed")?.reason ?? null;
+}
+
 /** Everything that keeps a port from being ready, the most basic first. It depends on no other node's response. */
 export function* unreadyConditions(context: StatusContext, port: Port): Generator<Condition> {
-  const { writes, put, declaredBuckets, replicator } = context;
+  const { access, cluster, writes, put, declaredBuckets, replicator } = context;
+  // This comes first, because it also keeps a node from fetching metadata.
+  if (cluster.isAddressShared) {
+    const advice = "give each node a CASK_BASE_URL that leads only to itself";
+    yield { code: "address_shared", reason: `shares the address ${cluster.baseUrl} with another node: ${advice}` };
+  }
   yield* outOfServiceConditions(context);
+  // A closed node is not out of service: it still works for its peers, and `cask wait` must return, or the rolling
+  // restart that gives it keys would never reach it.
+  if (access.closedBecause !== null) yield { code: "closed", reason: access.closedBecause };
   if (declaredBuckets.areAwaited) yield { code: "buckets_pending", reason: "has not created the declared buckets yet" };
   if (writes.inConflict) yield { code: "uuid_conflict", reason: "another node with this UUID is alive" };
   if (isCutOff(context) && !servesAlone(context, port)) {

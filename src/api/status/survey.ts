@@ -79,7 +79,8 @@ export async function takeSurvey(context: StatusContext, cutoff = cutoffNow(cont
     const isCaughtUp =
       report.state.isCaughtUp && report.ring === own.ring && (report.spread === info.spread || isOmitted);
     const coverage = ownAges && coverageOf(ownAges, [...ages.values()], cutoff);
-    return { ...assumed, ...report.state, ...coverage, isUp: true, isCaughtUp, spread: report.spread };
+    const isClosed = report.health.unready.some(({ code }) => code === "closed");
+    return { ...assumed, ...report.state, ...coverage, isUp: true, isClosed, isCaughtUp, spread: report.spread };
   });
   const { replication, writeQuorum, leastReplicas } = cluster.view();
   const { needsMajority, staleReads } = replicator;

@@ -9,7 +9,7 @@ import type { Peer, RemotePeer } from "../peer/peer.ts";
 import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo, type RemovalRecords } from "../peer/protocol.ts";
 import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
 import { disagreementsOf } from "./disagreements.ts";
-import { announcedKeys, compareKeys, type KeyComparison } from "./key-comparison.ts";
+import { announcedKeys, compareKeys, type KeyComparison, type KeyContext } from "./key-comparison.ts";
 import type { KnownCluster } from "./known-members.ts";
 import {
   isLive,
@@ -61,6 +61,8 @@ export interface ClusterOptions extends ClusterHooks, Services {
   >;
   /** Digests of the access keys, one for each cluster secret. The first one is announced. May change. */
   readonly accessKeys?: readonly string[];
+  /** See `openDigestsOf`. May change together with `accessKeys`. */
+  readonly openDigests?: readonly string[];
   /** Each call of `view` reads it, dozens of times for one request, so it must only read fields. */
   readonly state: () => Pick<NodeInfo, "writeable" | "incomplete" | "draining" | "free_bytes"> &
     Partial<Pick<NodeInfo, "layout" | "drained" | "shortage">>;
@@ -97,6 +99,8 @@ export class Cluster {
   private hasMetSomebody = false;
   private hasNeighbors: boolean;
   private membersHaveData: boolean;
+  /** See `KnownCluster.needsKeys`. */
+  private needsKeys: boolean;
   /** Members that are being saved; they are not in the view yet. */
   private readonly remembering = new Map<string, KnownMember>();
   private readonly bySender = new KeyedMutex();
@@ -118,13 +122,14 @@ export class Cluster {
     this.gossipAddress = options.self.gossip_address;
     this.hasNeighbors = options.hasNeighbors || options.awaitsPeers === true;
     this.membersHaveData = options.known.haveData ?? false;
+    this.needsKeys = options.known.needsKeys ?? false;
     this.otherClusters = new OtherClusters(options.clock);
     this.placements = options.placements ?? new Placements();
     // The data folder may have belonged to another node, which knew this one and its uploads.
     const others = options.known.members.filter(({ uuid }) => uuid !== options.self.uuid);
     const former = options.known.members.find(({ uuid }) => uuid === options.self.uuid);
     this.membership = new Membership(others, options.clock.nowMs(), options.known.forgotten, options.known.removals);
-    this.keyComparison = this.compareKeys();
+    this.keyComparison = this.reviewKeys();
     // Older versions did not record it. Their nodes acknowledged an upload when all had all replicas.
     const acknowledged = others.length > 0 ? Math.min(...others.map((member) => member.leastReplicas)) : 1;
     const recorded = options.known.leastReplicas ?? (options.isNew ? this.writeQuorum : acknowledged);
@@ -263,7 +268,7 @@ export class Cluster {
     const { placement, digest: ringDigest } = this.placements.of(placed((node) => node.live));
     const awaitsSome = nodes.some((node) => node.awaited);
     const disagreements = disagreementsOf(this.nodeInfo(), this.membership.all());
-    this.keyComparison = this.compareKeys();
+    this.keyComparison = this.reviewKeys();
     const { closedBecause, differing } = this.keyComparison;
     const consequence = (line: string) => `${line}; no replicas are deleted until then`;
     this.warn([
@@ -310,18 +315,29 @@ export class Cluster {
   }
 
   /** The containers of one service share their settings. A member that is down may have been replaced by this node. */
+  get isAddressShared(): boolean {
+    return this.members().some(({ state, nodeInfo }) => state === "alive" && nodeInfo.base_url === this.baseUrl);
+  }
+
   private addressWarnings(): string[] {
-    const isShared = this.members().some(
-      ({ state, nodeInfo }) => state === "alive" && nodeInfo.base_url === this.baseUrl,
-    );
     const advice = "give each node a CASK_BASE_URL that leads only to itself";
-    return isShared
+    return this.isAddressShared
       ? [`another node has the address ${this.baseUrl} too, so requests between nodes fail: ${advice}`]
       : [];
   }
 
-  private compareKeys(): KeyComparison {
-    return compareKeys(this.options.accessKeys ?? [], this.membership.all());
+  /** Compares the access keys, and updates `needsKeys`. That is saved no later than the removal of a member. */
+  private reviewKeys(): KeyComparison {
+    const { accessKeys = [], openDigests = [] } = this.options;
+    const isOpenOnPurpose = accessKeys.some((digest) => openDigests.includes(digest));
+    if (isOpenOnPurpose) this.needsKeys = false;
+    const comparison = compareKeys(accessKeys, this.membership.all(), this.keyContext);
+    if (comparison.closedBecause !== null) this.needsKeys = true;
+    return comparison;
+  }
+
+  private get keyContext(): KeyContext {
+    return { openDigests: this.options.openDigests, needsKeys: this.needsKeys };
   }
 
   nodeInfo(): NodeInfo {
@@ -336,7 +352,7 @@ export class Cluster {
       least_replicas: this.leastReplicas,
       max_replication: this.announced.maxReplication,
       placement: this.placements.reported,
-      access_keys: announcedKeys(this.options.accessKeys?.[0] ?? "", this.membership.all()),
+      access_keys: announcedKeys(this.options.accessKeys?.[0] ?? "", this.membership.all(), this.keyContext),
       spread: this.spread,
       removals: this.membership.removals.records,
       seeds: this.options.seeds ?? [],
@@ -471,6 +487,7 @@ export class Cluster {
   }
 
   private drop(uuid: string, wallMs: number): boolean {
+    this.reviewKeys(); // no view may have been built since this member became known
     const known = this.membership.forget(uuid, wallMs);
     if (!known) return false;
     this.leastReplicas = Math.max(1, this.leastReplicas - 1);
@@ -506,9 +523,10 @@ export class Cluster {
   }
 
   private saveNow(members = this.membership.known()): Promise<void> {
-    const { membership, leastReplicas, membersHaveData: haveData } = this;
+    const { membership, leastReplicas, membersHaveData: haveData, needsKeys } = this;
     const removals = membership.removals.records;
-    return this.options.save({ members, forgotten: membership.forgotten(), leastReplicas, haveData, removals });
+    const known = { members, forgotten: membership.forgotten(), leastReplicas, haveData, removals };
+    return this.options.save({ ...known, ...(needsKeys && { needsKeys }) });
   }
 
   private tell(change: MembershipChange): void {

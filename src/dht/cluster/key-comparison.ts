@@ -1,11 +1,24 @@
-import { NO_KEYS } from "../../core/access-key.ts";
+import {
+  type AccessKey,
+  ANONYMOUS,
+  digestKeys,
+  NO_KEYS,
+  opensEverything,
+  readAccessKeys,
+} from "../../core/access-key.ts";
 import type { Member } from "./membership.ts";
 
 /**
- * What a node without access keys announces in place of NO_KEYS while it knows a member that has some. A new node that
- * meets only this one must close too, because it gets the metadata from here. No digest has this character.
+ * What a node without access keys announces in place of NO_KEYS once it has closed. A new node that meets only this one
+ * must close too, because it gets the metadata from here. No digest has this character.
  */
 const KEYS_ELSEWHERE = "!";
+
+/** Stands for the digest of keys that protect something, if that happens to equal one of `openDigestsOf`. */
+const COLLIDING_DIGEST = "++";
+
+/** The values of CASK_ACCESS_KEYS that open everything to everybody. */
+const OPEN_KEYS = [`${ANONYMOUS}::write`, `${ANONYMOUS}::admin`].map((text) => readAccessKeys(text));
 
 export interface KeyComparison {
   /** Why this node must not serve clients, or null. */
@@ -14,30 +27,66 @@ export interface KeyComparison {
   readonly differing: readonly string[];
 }
 
+export interface KeyContext {
+  /** See `openDigestsOf`. */
+  readonly openDigests?: readonly string[] | undefined;
+  /** See `KnownCluster.needsKeys`. */
+  readonly needsKeys?: boolean;
+}
+
+/** The digests by which a member shows that its keys protect nothing. */
+export function openDigestsOf(secrets: readonly string[]): string[] {
+  return secrets.flatMap((secret) => OPEN_KEYS.map((keys) => digestKeys(keys, secret)));
+}
+
+/**
+ * The digests of this node's keys, one for each cluster secret. A node without a secret has none, unless it has no keys
+ * either: it may still hold the data of a cluster that had some.
+ */
+export function ownDigestsOf(keys: readonly AccessKey[], secrets: readonly string[]): string[] {
+  if (keys.length === 0) return [NO_KEYS];
+  const digests = secrets.map((secret) => digestKeys(keys, secret));
+  if (keys.every(opensEverything)) return digests;
+  const openDigests = openDigestsOf(secrets);
+  return digests.map((digest) => (openDigests.includes(digest) ? COLLIDING_DIGEST : digest));
+}
+
 /**
  * Compares the access keys of this node with those of all members, including stopped ones. A node without keys would
- * open the whole cluster to everybody, so it closes if any member has some. `own`: the digests of this node's keys, one
- * for each cluster secret. Members without a digest are Go nodes or unmet.
+ * open the whole cluster to everybody, so it closes if any member protects it, or ever has. `own`: see `ownDigestsOf`.
+ * Members without a digest are Go nodes or unmet.
  */
-export function compareKeys(own: readonly string[], members: readonly Member[]): KeyComparison {
+export function compareKeys(
+  own: readonly string[],
+  members: readonly Member[],
+  { openDigests = [], needsKeys = false }: KeyContext = {},
+): KeyComparison {
   const others = members.filter(({ nodeInfo }) => nodeInfo.access_keys !== "");
   if (own.includes(NO_KEYS)) {
-    if (others.every(({ nodeInfo }) => nodeInfo.access_keys === NO_KEYS)) return { closedBecause: null, differing: [] };
-    const urls = others.filter(hasKeys).map(({ nodeInfo }) => nodeInfo.base_url);
-    const problem = `this node has no access keys, but ${urls.join(", ") || "other nodes"} have some`;
-    return { closedBecause: `${problem}: set CASK_ACCESS_KEYS as on these nodes, and restart this one`, differing: [] };
+    const protecting = others.filter(({ nodeInfo }) => ![NO_KEYS, ...openDigests].includes(nodeInfo.access_keys));
+    const isClosed = needsKeys || protecting.length > 0;
+    return { closedBecause: isClosed ? reasonToClose(protecting) : null, differing: [] };
   }
   const differing = others.filter(({ nodeInfo }) => own.length > 0 && !own.includes(nodeInfo.access_keys));
   return { closedBecause: null, differing: differing.map(lineAbout) };
 }
 
 /** What this node announces about its access keys. `own`: their digest. */
-export function announcedKeys(own: string, members: readonly Member[]): string {
-  return own === NO_KEYS && members.some(hasKeys) ? KEYS_ELSEWHERE : own;
+export function announcedKeys(own: string, members: readonly Member[], context: KeyContext = {}): string {
+  const isClosed = own === NO_KEYS && compareKeys([own], members, context).closedBecause !== null;
+  return isClosed ? KEYS_ELSEWHERE : own;
 }
 
-function hasKeys({ nodeInfo }: Member): boolean {
-  return !["", NO_KEYS, KEYS_ELSEWHERE].includes(nodeInfo.access_keys);
+function reasonToClose(protecting: readonly Member[]): string {
+  const withKeys = protecting.filter(({ nodeInfo }) => nodeInfo.access_keys !== KEYS_ELSEWHERE);
+  const urls = withKeys.map(({ nodeInfo }) => nodeInfo.base_url).join(", ");
+  if (urls !== "") {
+    return `this node has no access keys, but ${urls} have some: set CASK_ACCESS_KEYS as on these nodes, and restart this one`;
+  }
+  return (
+    "this node has no access keys, but other nodes have some, or had: set CASK_ACCESS_KEYS, and restart this one. " +
+    `To open it to everybody, set CASK_ACCESS_KEYS=${ANONYMOUS}::write`
+  );
 }
 
 function lineAbout(member: Member): string {

@@ -13,6 +13,11 @@ export interface KnownCluster {
   readonly leastReplicas: number | null;
   /** Set once a member has reported data: this node belongs to that cluster, even while it is empty. */
   readonly haveData?: boolean;
+  /**
+   * Set once this node has closed for lack of access keys. It holds protected data even after the members with keys are
+   * removed, so only keys that open everything on purpose clear this.
+   */
+  readonly needsKeys?: boolean;
   readonly removals?: RemovalRecords | undefined;
   /** The base URL of the node that saved these members. Empty: some other address than the present one. */
   readonly ownUrl?: string | undefined;
@@ -42,13 +47,15 @@ export class KnownMembers {
     }
   }
 
-  async save({ members, forgotten, leastReplicas, haveData, removals, ownUrl, movedMs }: KnownCluster): Promise<void> {
+  async save(known: KnownCluster): Promise<void> {
+    const { members, forgotten, leastReplicas, haveData, needsKeys, removals, ownUrl, movedMs } = known;
     const sorted = [...members].sort((a, b) => (a.uuid < b.uuid ? -1 : 1));
     const content: KnownCluster = {
       members: sorted,
       forgotten,
       leastReplicas,
       ...(haveData && { haveData }),
+      ...(needsKeys && { needsKeys }),
       removals,
       ownUrl,
       movedMs,
@@ -68,7 +75,8 @@ export class KnownMembers {
 
 /** Throws for anything unexpected. */
 function parseKnown(value: object): KnownCluster {
-  const { members, forgotten = [], leastReplicas = null, haveData, removals, ownUrl, movedMs } = fieldsOf(value);
+  const { members, forgotten = [], leastReplicas = null, haveData, needsKeys } = fieldsOf(value);
+  const { removals, ownUrl, movedMs } = fieldsOf(value);
   if (!Array.isArray(members) || !Array.isArray(forgotten)) throw new Error("expected lists of members");
   if (leastReplicas !== null && !Number.isSafeInteger(leastReplicas)) throw new Error("expected a number of replicas");
   return {
@@ -76,6 +84,7 @@ function parseKnown(value: object): KnownCluster {
     forgotten: forgotten.map(parseNodeId),
     leastReplicas: leastReplicas as number | null,
     ...(haveData === true && { haveData }),
+    ...(needsKeys === true && { needsKeys }),
     ...(v.is(REMOVAL_RECORDS, removals) && { removals }),
     ...(typeof ownUrl === "string" && { ownUrl }),
     ...(typeof movedMs === "number" && { movedMs }),

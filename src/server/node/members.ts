@@ -1,6 +1,5 @@
 import type { Metrics } from "../../api/serving/metrics.ts";
 import type { Config } from "../../config/config.ts";
-import { digestKeys } from "../../core/access-key.ts";
 import { type CaskError, messageOf } from "../../core/errors.ts";
 import { VERSION } from "../../core/version.ts";
 import { Cluster } from "../../dht/cluster/cluster.ts";
@@ -12,6 +11,7 @@ import { hasMoved, withoutFormerAddresses } from "../../dht/cluster/former-addre
 import { GossipMembers } from "../../dht/cluster/gossip-members.ts";
 import { Heartbeat } from "../../dht/cluster/heartbeat.ts";
 import { Join, nameOf, portOf } from "../../dht/cluster/join.ts";
+import { openDigestsOf, ownDigestsOf } from "../../dht/cluster/key-comparison.ts";
 import type { KnownCluster, KnownMembers } from "../../dht/cluster/known-members.ts";
 import type { MembershipChange } from "../../dht/cluster/membership.ts";
 import { encodeMetadata } from "../../dht/cluster/metadata.ts";
@@ -53,12 +53,17 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       isOlderMember: (baseUrl) => isOlderMember(baseUrl, cluster.members(), gossip?.gossip.members() ?? []),
     };
     const keyDigests = digestsOf(config);
+    const openDigests = openDigestsOf(secretsOf(config));
     const placements = await Placements.load(
       config.CASK_STATE_DIR,
       config.CASK_PLACEMENT === "table",
       machine.fileSystem,
     );
-    const cluster = buildCluster(dependencies, { ...input, known }, { trust, keyDigests, port, placements });
+    const cluster = buildCluster(
+      dependencies,
+      { ...input, known },
+      { trust, keyDigests, openDigests, port, placements },
+    );
     const client = machine.makeClient({ ...dependencies, ...trust, authorities: input.authorities });
     const onRefused = (error: CaskError) => void stopAsDuplicate(dependencies, identity.uuid, error);
     const onConflict = () => writes.noteConflict();
@@ -88,6 +93,7 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       renewSecrets(now: Config) {
         if (now.CASK_CLUSTER_SECRET !== undefined) nodeSecrets = secretsOf(now).map(deriveNodeSecret);
         keyDigests.splice(0, keyDigests.length, ...digestsOf(now));
+        openDigests.splice(0, openDigests.length, ...openDigestsOf(secretsOf(now)));
         gossip?.gossip.renewSecrets(secretsOf(now));
         gossip?.gossipMembers.announce();
       },
@@ -128,6 +134,8 @@ interface ClusterDependencies {
   readonly trust: PeerTrust;
   /** Updated in place. */
   readonly keyDigests: readonly string[];
+  /** Updated in place. */
+  readonly openDigests: readonly string[];
   readonly port: GossipPort | null;
   readonly placements: Placements;
 }
@@ -135,7 +143,7 @@ interface ClusterDependencies {
 function buildCluster(
   dependencies: Required<NodeDependencies>,
   { replicas, knownMembers, known, metrics, authorities, hasData }: MembersInput,
-  { trust, keyDigests, port, placements }: ClusterDependencies,
+  { trust, keyDigests, openDigests, port, placements }: ClusterDependencies,
 ): Cluster {
   const { config, clock, random, log } = dependencies;
   const { identity, writes, localPeer } = replicas;
@@ -159,6 +167,7 @@ function buildCluster(
       moved_ms: known.movedMs,
     },
     accessKeys: keyDigests,
+    openDigests,
     state: () => ({
       writeable: writes.isWriteable,
       incomplete: identity.incomplete,
@@ -257,7 +266,7 @@ export function secretsOf(config: Pick<Config, "CASK_CLUSTER_SECRET" | "CASK_CLU
 }
 
 function digestsOf(config: Config): string[] {
-  return secretsOf(config).map((secret) => digestKeys(config.CASK_ACCESS_KEYS, secret));
+  return ownDigestsOf(config.CASK_ACCESS_KEYS, secretsOf(config));
 }
 
 function countChange(metrics: Metrics, change: MembershipChange): void {

@@ -1,5 +1,5 @@
 import { outlookOf } from "../../../src/api/status/outlook.ts";
-import { surveyOf } from "../../support/fakes/surveys.ts";
+import { changed, surveyOf } from "../../support/fakes/surveys.ts";
 
 const outlook = (...cluster: Parameters<typeof surveyOf>) => outlookOf(surveyOf(...cluster)).join("\n");
 
@@ -36,4 +36,11 @@ test("counts only voters, so it advises a majority for unequal machines too", ()
   expect(outlook("aaaabc", { writeQuorum: 2, needsMajority: true, learners: ["1", "2", "3"] })).toBe(
     "If any one zone fails now, clients are still served.",
   );
+});
+
+test("does not count on closed nodes to serve clients", () => {
+  expect(outlookOf(changed(surveyOf("abc", { writeQuorum: 2 }), "12", { isClosed: true }))).toEqual([
+    "If a fails now, these get 503: uploads, lists, conditional writes. Objects can't be downloaded.",
+    "If b or c fails now, clients are still served.",
+  ]);
 });

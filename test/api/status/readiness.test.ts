@@ -17,6 +17,7 @@ function voterAmong(
       provides: () => true,
       voting: () => ({ voters: ["self", ...members.keys()], leastQuorum }),
     },
+    access: { closedBecause: null },
     writes: {},
     put: { outcomes: {} },
     declaredBuckets: {},

@@ -10,6 +10,7 @@ function setUp() {
   const readiness = () =>
     notReadyBecause(
       {
+        access: { closedBecause: null },
         cluster: { joined: true },
         writes: { inConflict: false },
         put: { outcomes },

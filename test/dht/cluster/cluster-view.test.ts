@@ -134,6 +134,33 @@ describe("the view of a cluster", () => {
     expect(log.warn.mock.calls).toEqual([[{}, cluster.keyComparison.closedBecause]]);
   });
 
+  test("keeps a node closed after the member with keys is removed, until its own keys open everything", async () => {
+    const { cluster, save } = setUp({ accessKeys: [NO_KEYS] });
+    await cluster.observed({ ...B, access_keys: "k" }, "dead");
+    await cluster.forget(B.uuid);
+    cluster.view();
+    expect(cluster.keyComparison.closedBecause).toContain("has no access keys");
+
+    const known = save.mock.lastCall[0];
+    const restarted = setUp({ accessKeys: [NO_KEYS], known }).cluster;
+    expect(restarted.keyComparison.closedBecause).toContain("has no access keys");
+    expect(restarted.nodeInfo().access_keys).toBe("!");
+
+    const opened = setUp({ accessKeys: ["open"], openDigests: ["open"], known });
+    await opened.cluster.start();
+    expect(opened.cluster.keyComparison.closedBecause).toBeNull();
+    expect(opened.save.mock.lastCall[0]).not.toHaveProperty("needsKeys");
+  });
+
+  test("shares its address only with a member that is alive", async () => {
+    const { cluster } = setUp();
+    const twin = { ...B, base_url: cluster.baseUrl };
+    await cluster.observed(twin, "alive");
+    expect(cluster.isAddressShared).toBe(true);
+    await cluster.observed(twin, "dead");
+    expect(cluster.isAddressShared).toBe(false);
+  });
+
   test("reports two other members with one volume", async () => {
     const { cluster } = setUp();
     for (const info of [B, C]) await cluster.observed({ ...info, store: "same" }, "alive");

@@ -1,5 +1,5 @@
-import { type AccessKey, digestKeys, NO_KEYS } from "../../../src/core/access-key.ts";
-import { announcedKeys, compareKeys } from "../../../src/dht/cluster/key-comparison.ts";
+import { type AccessKey, digestKeys, NO_KEYS, readAccessKeys } from "../../../src/core/access-key.ts";
+import { announcedKeys, compareKeys, openDigestsOf, ownDigestsOf } from "../../../src/dht/cluster/key-comparison.ts";
 import type { Member, MemberState } from "../../../src/dht/cluster/membership.ts";
 import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
 
@@ -31,10 +31,38 @@ describe("a node without access keys", () => {
     expect(compareKeys([NO_KEYS], [NONE, OLD])).toEqual({ closedBecause: null, differing: [] });
   });
 
-  test("closes if it meets only a node that is closed, but the two don't keep each other closed", () => {
+  test.each([
+    { keys: "anonymous::write", isClosed: false },
+    { keys: "anonymous::admin", isClosed: false },
+    { keys: "anonymous::read", isClosed: true },
+    { keys: "anonymous::write:docs", isClosed: true },
+    { keys: "anonymous::write:@blobs", isClosed: true },
+    { keys: "anonymous::write,boss:secret-of-boss:admin", isClosed: true },
+  ])("beside a member with $keys is closed: $isClosed", ({ keys, isClosed }) => {
+    const other = member("other", digestKeys(readAccessKeys(keys), "old"));
+    const context = { openDigests: openDigestsOf(["new", "old"]) };
+    expect(compareKeys([NO_KEYS], [other], context).closedBecause !== null).toBe(isClosed);
+    expect(announcedKeys(NO_KEYS, [other], context) !== NO_KEYS).toBe(isClosed);
+  });
+
+  test("closes beside a member whose keys happen to have the digest of open ones", () => {
+    const openDigests = openDigestsOf(["secret"]);
+    let keys: AccessKey[] = [];
+    for (let i = 0; !openDigests.includes(digestKeys(keys, "secret")); i++) {
+      keys = readAccessKeys(`boss:password-${i}:admin`);
+    }
+    const [digest = ""] = ownDigestsOf(keys, ["secret"]);
+    expect(compareKeys([NO_KEYS], [member("a", digest)], { openDigests }).closedBecause).toContain("http://a");
+  });
+
+  test("stays closed without members and without a cluster secret, and says how to open it", () => {
+    expect(compareKeys(ownDigestsOf([], []), [], { needsKeys: true }).closedBecause).toContain("anonymous::write");
+  });
+
+  test("closes if it meets only a node that is closed, and passes that on", () => {
     const closed = member("closed", announcedKeys(NO_KEYS, [A]));
     expect(compareKeys([NO_KEYS], [closed, OLD]).closedBecause).toContain("other nodes have some");
-    expect(announcedKeys(NO_KEYS, [closed, OLD])).toBe(NO_KEYS);
+    expect(announcedKeys(NO_KEYS, [closed, OLD])).toBe(closed.nodeInfo.access_keys);
     expect(compareKeys(["aa"], [closed]).differing).toEqual([expect.stringContaining("has no access keys")]);
   });
 });

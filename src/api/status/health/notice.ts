@@ -30,6 +30,8 @@ export type NoticeCode =
   | "events_expired"
   | "not_ready"
   | "not_joined"
+  | "closed"
+  | "address_shared"
   | "metadata_stuck"
   | "drive_failing"
   | "draining"

@@ -1,4 +1,5 @@
 import { formatBytes } from "../../../core/format.ts";
+import type { Condition } from "../../../dht/peer/overview-protocol.ts";
 import { impactOf } from "../impact.ts";
 import { describe } from "../outlook.ts";
 import type { HealthFacts, ShownNode } from "../snapshot.ts";
@@ -64,10 +65,17 @@ export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, surve
     const summary = `Writes to the ${overview.isInBucket ? "S3 bucket" : "drive"} of this node fail or hang.`;
     notices.unshift(notice("bad", "drive_failing", summary, remedyForFailingWrites(overview)));
   }
-  for (const { code, reason } of overview.report.health.unready) {
-    if (!has(code)) notices.push({ ...notice("warn", "not_ready", `Not ready: ${reason}.`), subject: code });
+  for (const condition of overview.report.health.unready) {
+    if (!has(condition.code)) notices.push(aboutUnready(condition));
   }
   return notices;
+}
+
+/** Most conditions pass by themselves. Those that only a change of the settings ends are problems. */
+function aboutUnready({ code, reason }: Condition): Notice {
+  const summary = `Not ready: ${reason}.`;
+  if (code === "closed" || code === "address_shared") return notice("bad", code, summary);
+  return { ...notice("warn", "not_ready", summary), subject: code };
 }
 
 function remedyForFailingWrites({ isInBucket, notices }: NonNullable<ShownNode["overview"]>): string {

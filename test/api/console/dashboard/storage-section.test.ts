@@ -157,6 +157,7 @@ test("the dashboard asks the live members, and waits a second for them", async (
       antiEntropy: { status: () => status.repair, progress: () => ({ untilMs: null }), audit: {}, auditObstacle: none },
       gaps: {},
       declaredBuckets: {},
+      access: { closedBecause: null },
     }),
   );
   await clock.advance(999);

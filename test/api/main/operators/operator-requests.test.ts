@@ -226,6 +226,11 @@ test.each([
   [{}, null],
   [{ cluster: { joined: false } }, "has not joined its neighbors yet"],
   [{ join: { hasTried: false } }, "has not joined its neighbors yet"],
+  [{ access: { closedBecause: "it has no access keys" } }, "it has no access keys"],
+  [
+    { cluster: { joined: true, isAddressShared: true, baseUrl: "http://store" } },
+    "shares the address http://store with another node: give each node a CASK_BASE_URL that leads only to itself",
+  ],
   [{ writes: { inConflict: true } }, "another node with this UUID is alive"],
   [{ put: { outcomes: { areFailing: true, status: () => ({ last_error: "EIO" }) } } }, "uploads fail: EIO"],
 ])("a node with %j is not ready because: %s", (state, reason) => {
@@ -235,6 +240,7 @@ test.each([
         cluster: { joined: true },
         replicator: { provides: () => true, voting: () => ({ voters: [] }) },
         declaredBuckets: {},
+        access: { closedBecause: null },
         join: { hasTried: true },
         writes: {},
         put: { outcomes: {} },

@@ -187,6 +187,7 @@ test("a single node that is stuck stays ready, because no other could serve its 
   const cluster = { joined: true, members: () => [] };
   const others = {
     replicator: { provides: () => true, voting: () => ({ voters: [] }) },
+    access: { closedBecause: null },
     declaredBuckets: {},
     put: { outcomes: {} },
   };

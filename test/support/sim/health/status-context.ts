@@ -8,7 +8,7 @@ export function statusContextOf(built: NodeParts): StatusContext {
   const parts = {
     ...buildLossSearches(built),
     ...built,
-    guards: {},
+    guards: { access: { closedBecause: null } },
     refusedReloads: new Map(),
     certificates: {},
     declaredBuckets: { areAwaited: false },
