@@ -4,7 +4,7 @@ import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
 import type { Vector } from "../../dht/peer/replication-protocol.ts";
 import type { Lack } from "../../dht/repair/loss-search.ts";
 import type { BucketSettings } from "../../model/buckets/settings.ts";
-import type { SealedKey, SealedPolicy } from "../../model/iam/iam-records.ts";
+import type { Removals, SealedKey, SealedPolicy } from "../../model/iam/iam-records.ts";
 import type { Acl } from "../../model/metadata/object-version.ts";
 import type { ParsedRow } from "../../model/metadata/store/format/stored-row.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../../model/objects/restore.ts";
@@ -69,6 +69,8 @@ export type RestoreLine =
   | { readonly bucket: string; readonly settings: BucketSettings }
   /** Bans these blobs. */
   | { readonly bans: { readonly keys: readonly Key[] } }
+  /** The state is another cluster's. See `BackupHold`. */
+  | { readonly isCopy: true }
   /** See `MinioOrigin`. */
   | { readonly isFromMinio: true }
   | { readonly file: RestoredObject; readonly expected?: string | undefined }
@@ -103,6 +105,10 @@ export interface ClusterState {
   readonly first_restored_state: null;
   /** Only with `?position=`: whether the cluster has all changes up to that position. */
   readonly has_position?: boolean;
+  /** Only with `?removals`, and never from 0.11. */
+  readonly removals?: Removals;
+  /** Whether the node wants to be told `isCopy`. Never from 0.11. */
+  readonly can_hold?: boolean;
 }
 
 export interface LostFile {

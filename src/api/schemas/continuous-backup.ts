@@ -54,8 +54,6 @@ export interface Unsent {
 
 export type RunnerMessage =
   | { readonly kind: "unsent"; readonly unsent: Unsent }
-  /** The round has found out whether the target belongs to another cluster. */
-  | { readonly kind: "hold"; readonly isHeld: boolean }
   | { readonly kind: "finished"; readonly result: RoundResult }
   | { readonly kind: "failed"; readonly error: string }
   | { readonly kind: "note"; readonly text: string }
@@ -77,7 +75,7 @@ export interface ContinuousBackupStatus {
   readonly unsent_bytes: number;
   readonly unsent_blobs: number;
   readonly overdue: boolean;
-  /** Only present while the target may belong to another cluster. Events and the SQL index wait meanwhile. */
+  /** Only present while events and the SQL index wait after a restore. See `BackupHold`. */
   readonly held?: true;
   /** Only present while the cluster has shrunk, its disks were rolled back, or a second writer is reported. */
   readonly shrunk?: true;

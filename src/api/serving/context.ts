@@ -40,6 +40,7 @@ import type { Exchange } from "../../model/metadata/replication/exchange.ts";
 import type { Replicator } from "../../model/metadata/replication/replicator.ts";
 import type { Targets } from "../../model/notifications/targets.ts";
 import type { Webhooks } from "../../model/notifications/webhooks.ts";
+import type { BackupHold } from "../../model/objects/backup-hold.ts";
 import type { CacheObjects } from "../../model/objects/cache-objects.ts";
 import type { AccessTimes } from "../../model/objects/gc/access-times.ts";
 import type { Erasure } from "../../model/objects/gc/erasure.ts";
@@ -225,6 +226,7 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly backupSeals: BackupSeals;
   readonly webIdentities: S3Context["webIdentities"];
   readonly encryptedBackup: () => EncryptedBackup | undefined;
+  readonly backupHold: BackupHold;
   readonly storedKeys: StoredKeys;
   readonly policies: StoredPolicies;
   readonly heartbeat: Pick<Heartbeat, "receive">;

@@ -5,6 +5,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { OLDEST_SUPPORTED_VERSION } from "../../core/supported-versions.ts";
 import type { Vector } from "../../dht/peer/replication-protocol.ts";
+import type { Removals } from "../../model/iam/iam-records.ts";
 
 export interface ClusterInfo {
   /** A clock with the cluster's time of day, because this machine's may be wrong. */
@@ -15,6 +16,8 @@ export interface ClusterInfo {
   readonly backupsEnded: string | undefined;
   readonly encryptedBackup: EncryptedBackup | undefined;
   readonly hasWebIdentities: boolean;
+  /** See `BackupHold`. */
+  readonly canHold?: boolean | undefined;
 }
 
 /** Rejects with NOT_BUILT if the node is too old for this command. */
@@ -26,6 +29,7 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     encrypted_target: encryptedTarget,
     has_seen_key: hasSeenKey = false,
     has_web_identities: hasWebIdentities,
+    can_hold: canHold,
   } = await cask.requests.json<ClusterState>(pathTo("backup-state"));
   // The answer names no version, but every supported release sends this field, and no earlier one.
   if (hasWebIdentities === undefined) {
@@ -40,7 +44,13 @@ export async function fetchClusterInfo(cask: Cask, own: Clock): Promise<ClusterI
     timer: (ms, then) => own.timer(ms, then),
   };
   const encryptedBackup = encryptedTarget === undefined ? undefined : { target: encryptedTarget, hasSeenKey };
-  return { clock, volumes, backupsEnded, encryptedBackup, hasWebIdentities };
+  return { clock, volumes, backupsEnded, encryptedBackup, hasWebIdentities, canHold };
+}
+
+/** Returns undefined if the node is too old to tell. Rejects with DONT_KNOW if too few nodes respond. */
+export async function fetchRemovals(cask: Cask): Promise<Removals | undefined> {
+  const state = await cask.requests.json<ClusterState>(`${pathTo("backup-state")}?removals`);
+  return state.removals;
 }
 
 /** Whether the cluster has all changes up to a position. Rejects with DONT_KNOW if too few nodes respond. */

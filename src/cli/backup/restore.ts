@@ -16,6 +16,7 @@ import { RestoreRun } from "./restoring/restore-run.ts";
 import type { RestoredState } from "./restoring/restored-state.ts";
 import { findSnapshotWithBlob } from "./snapshots/find-blob.ts";
 import { type FoundSnapshot, findSnapshot } from "./snapshots/find-snapshot.ts";
+import { isReplacedByOwnCluster } from "./snapshots/later-state.ts";
 
 export type { RestoreOptions };
 
@@ -76,7 +77,10 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
     const lost = await lists.lost();
     const limit = await chooseLimit(run, { found, lists });
 
-    const known = { metadata, presentBlobs, hasState: () => hasState(options, found) };
+    const isReplaced = () => isReplacedByOwnCluster(target, found);
+    const known = { metadata, presentBlobs, hasState: () => hasState(options, found), isReplaced };
+
+    if (info.canHold && makesCopy(options, found, cluster)) await hold(run);
 
     // Bans come first, so that no application stores such a blob again while the rest is restored.
     const banned = options.place ? 0 : await restoreBans(run, found.lines, { ...known, blobsDoubt });
@@ -86,6 +90,20 @@ export async function restore(options: RestoreOptions): Promise<RestoreResult> {
     const blobCounts = { ...(deleted > 0 && { deleted }), ...(banned > 0 && { banned }) };
     return { snapshot: found.name, changes_until: found.changesUntil, ...counts, ...blobCounts };
   });
+}
+
+/** Whether the restore may make a copy of another cluster. One that is in use and only gets some objects is none. */
+function makesCopy({ place }: RestoreOptions, found: FoundSnapshot<unknown>, cluster: CurrentSettings): boolean {
+  if (found.ownCluster === undefined && !place) return true;
+  const saver = found.catalog.find(({ name }) => name === found.name)?.cluster;
+  return saver !== found.ownCluster && !cluster.hasObjects;
+}
+
+/** Must precede the notification rules and the objects. See `BackupHold`. */
+async function hold(run: RestoreRun): Promise<void> {
+  if (!run.isDry) await run.sender.sendLine({ isCopy: true });
+  const verb = run.isDry ? "would wait" : "wait";
+  run.note(`events and the SQL index ${verb} until you run "cask backup TARGET" once, because this may be a test copy`);
 }
 
 /** Whether the cluster has all changes of a saved state. */

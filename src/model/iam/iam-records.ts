@@ -66,6 +66,13 @@ export interface SealedPolicy {
   readonly sealed: Sealed;
 }
 
+/** What a cluster remembers of its removals. A name may have been used again since. */
+export interface Removals {
+  /** See `SealedKey.revokedMs`. The time is null if its record is corrupt. */
+  readonly keys: readonly { readonly name: string; readonly ms: number | null }[];
+  readonly policies: readonly string[];
+}
+
 /** The access keys and policies that some records belong to. */
 interface Subjects {
   readonly keyNames: Set<string>;
@@ -111,6 +118,13 @@ export class IamRecords {
   revokedMsOf(name: string): number | null {
     const record = this.records.get(KEY_REVOCATIONS, name);
     return record.state === "present" ? record.value.ms : null;
+  }
+
+  removals(): Removals {
+    const keys = this.records.list(KEY_REVOCATIONS).map(([name, record]) => {
+      return { name, ms: record.state === "present" ? record.value.ms : null };
+    });
+    return { keys, policies: [...this.records.allKeys(POLICY_GENERATIONS)] };
   }
 
   /** Tells what must be read again after these records have changed. It mirrors `assemble` and `policy`. */
@@ -191,10 +205,11 @@ export class IamRecords {
     });
   }
 
-  async remove(key: StoredKey, nowMs: number): Promise<void> {
+  /** With null for the time, the key does not count as revoked, so a restore may bring it back. */
+  async remove(key: StoredKey, nowMs: number | null): Promise<void> {
     const { id, name, sealed, policies = [], isDisabled } = key;
     await this.records.atomically((batch) => {
-      batch.put(KEY_REVOCATIONS, name, { ms: Math.max(nowMs, validSinceMs(key) + 1) });
+      if (nowMs !== null) batch.put(KEY_REVOCATIONS, name, { ms: Math.max(nowMs, validSinceMs(key) + 1) });
       batch.delete(KEYS, name);
     });
     for (const sealId of Object.keys(sealed)) await this.records.deleteObserved(SECRETS, `${id}/${sealId}`);

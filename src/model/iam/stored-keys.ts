@@ -5,7 +5,7 @@ import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
 import { type MetadataServices, NO_CHANGE } from "../metadata/replication/replicator.ts";
 import { parentOf } from "./account-parents.ts";
 import { IamCopy } from "./iam-copy.ts";
-import { IamRecords, iamRevision, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
+import { IamRecords, iamRevision, type Removals, type SealedKey, type StoredKey, validSinceMs } from "./iam-records.ts";
 import { KeyIndex } from "./key-index.ts";
 import {
   checkKey,
@@ -70,6 +70,8 @@ interface KeyChanges extends Pick<NewKey, "isUser" | "endsMs"> {
 interface Addition {
   readonly createdMs: number;
   readonly needsPermissions: boolean;
+  /** Whether a failure must leave no revocation, which would keep the key from a repeated restore. */
+  readonly isRepeatable?: boolean;
   readonly check?: (() => void) | undefined;
 }
 
@@ -310,6 +312,12 @@ export class StoredKeys {
     return this.rows.revokedMsOf(name);
   }
 
+  /** Includes all acknowledged removals. Rejects with DONT_KNOW. */
+  async removals(): Promise<Removals> {
+    await this.catchUp();
+    return this.rows.removals();
+  }
+
   /** Rejects as `add` would for this name. */
   async assertNameIsFree(name: string): Promise<void> {
     if (this.isConfigured(name) || (await this.currentNamed(name))) throw nameTaken(name);
@@ -324,7 +332,7 @@ export class StoredKeys {
     const fields = withoutSecret(await this.withPresentParent(row));
     const key = { ...fields, secret, ...(row.revokedMs && { revokedMs: row.revokedMs }) };
     if (replaces && (await this.currentNamed(row.name))) await this.remove(row.name);
-    return this.store(key, { createdMs: row.createdMs, needsPermissions: false });
+    return this.store(key, { createdMs: row.createdMs, needsPermissions: false, isRepeatable: true });
   }
 
   /** Decrypts the secret of a key from a backup. Throws BAD_REQUEST if no cluster secret does. */
@@ -349,7 +357,7 @@ export class StoredKeys {
     throw new CaskError(
       "BAD_REQUEST",
       `this service account belongs to the user ${account.parent} of the backup, which the cluster does not have. ` +
-        "If another user has that name, remove it, then restore again",
+        "If another user has that name, restore with --rollback-access, which replaces it",
     );
   }
 
@@ -488,7 +496,7 @@ export class StoredKeys {
 
   private async store(
     key: AccessKey & Pick<SealedKey, "revokedMs">,
-    { createdMs, needsPermissions, check }: Addition,
+    { createdMs, needsPermissions, isRepeatable, check }: Addition,
   ): Promise<void> {
     this.checkSettings();
     checkKey(key, needsPermissions);
@@ -498,7 +506,7 @@ export class StoredKeys {
       check?.();
       const row = await this.addRow(key, createdMs, others);
       await this.acknowledged("The key was not added").catch(async (error: unknown) => {
-        await this.rows.remove(row, this.options.metastore.clock.wallMs()); // nobody learns its secret
+        await this.rows.remove(row, isRepeatable ? null : this.options.metastore.clock.wallMs()); // nobody learns its secret
         throw error;
       });
     });

@@ -166,7 +166,7 @@ export function mainPortContexts(
       actions,
       ...pick(guards, "secrets", "sessions", "storedKeys", "backupSeals", "policies", "webIdentities"),
       ...pick(members, "heartbeat", "forget", "coordinator", "placements"),
-      ...pick(parts, "blobListing", "blobVerifier"),
+      ...pick(parts, "blobListing", "blobVerifier", "backupHold"),
       cleanUp: parts.cleanUp.coordinator,
       encryptedBackup: () => parts.continuousBackup.encryptedBackup(),
       settings: config.shown,

@@ -13,12 +13,12 @@ import { parseScrubCheckpoint, type ScrubCheckpoint } from "../../dht/repair/scr
 import { StateFile } from "../../dht/storage/fs/state-file.ts";
 import type { OpenedBackend } from "../../dht/storage/open.ts";
 import type { MetadataStore } from "../../model/metadata/store/metadata-store.ts";
+import { BackupHold } from "../../model/objects/backup-hold.ts";
 import { Erasure } from "../../model/objects/gc/erasure.ts";
 import { FullDisk } from "../../model/objects/gc/full-disk.ts";
 import { Orphans } from "../../model/objects/gc/orphans.ts";
 import { isOfLiveVersion } from "../../model/objects/gc/replica-footers.ts";
 import { SpaceReclaimer } from "../../model/objects/gc/space-reclaimer.ts";
-import { BackupHold } from "./backup/hold.ts";
 import { buildBlobs } from "./blobs.ts";
 import { readAuthorities } from "./certificates.ts";
 import { buildCleanUp } from "./clean-up.ts";
@@ -165,7 +165,7 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
   });
   return {
     ...dependencies,
-    backupHold: new BackupHold(config.CASK_BACKUP, metastore),
+    backupHold: new BackupHold(metastore, config),
     cleanUp,
     opened,
     metrics,

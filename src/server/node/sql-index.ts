@@ -11,11 +11,11 @@ import type { Inventory } from "../../dht/storage/inventory.ts";
 import { isInternal } from "../../model/metadata/object-version.ts";
 import type { Replicator } from "../../model/metadata/replication/replicator.ts";
 import type { MetadataStore } from "../../model/metadata/store/metadata-store.ts";
+import type { BackupHold } from "../../model/objects/backup-hold.ts";
 import type { Source } from "../../model/sql-index/feed.ts";
 import { isPostgres } from "../../model/sql-index/postgres-address.ts";
 import { isoTime, SqlIndex } from "../../model/sql-index/sql-index.ts";
 import { checksumOfParts, type NodeState } from "../../model/sql-index/tables.ts";
-import type { BackupHold } from "./backup/hold.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
@@ -33,7 +33,7 @@ export interface SqlIndexDependencies extends Required<NodeDependencies> {
   readonly metastore: MetadataStore;
   readonly objectLayer: { readonly replicator: Pick<Replicator, "provides"> };
   readonly foreground: ForegroundLoad;
-  readonly backupHold: Pick<BackupHold, "isHeld">;
+  readonly backupHold: Pick<BackupHold, "isHeld" | "canBegin">;
   /** Undefined without CASK_SSL_CA. */
   readonly authorities: readonly string[] | undefined;
 }
@@ -70,8 +70,15 @@ export function buildIndex({
     clock: parts.clock,
   });
   const noteFiles = followMetadata(metastore, index);
+  let hasHadData = false;
   const step = async (signal: AbortSignal) => {
     if (backupHold.isHeld()) return "idle";
+    // An empty cluster may be about to become a test copy, and would replace production's rows with none.
+    if (!hasHadData && backupHold.canBegin()) {
+      const { backend } = replicas;
+      hasHadData = (backend.ready && backend.count > 0) || !metastore.table.usedBuckets().next().done;
+      if (!hasHadData) return "idle";
+    }
     await noteFiles(signal);
     return index.step(signal);
   };

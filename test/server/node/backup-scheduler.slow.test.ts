@@ -2,56 +2,44 @@ import type { PruningState, RoundResult } from "../../../src/api/schemas/continu
 import { aboutBackup } from "../../../src/api/status/health/backup-notices.ts";
 import { readBackupSetting } from "../../../src/config/backup-setting.ts";
 import { Worker } from "../../../src/core/async/worker.ts";
-import { BackupHold } from "../../../src/server/node/backup/hold.ts";
 import { BackupScheduler } from "../../../src/server/node/backup/scheduler.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { HOUR_MS, Site } from "../../support/sim/backup/site.ts";
-import { bodyOf } from "../../support/sim/names/requests.ts";
 import type { NodeRun } from "../../support/sim/node-run.ts";
 
-const OBJECT = { bucket: "docs", name: "a", type: null, headers: {}, metadata: {}, expiresMs: null };
-
-/** Gives a simulated node a backup with `every=1s`, whose rounds succeed unless a test says otherwise. */
-function schedule(site: Site, run: NodeRun) {
-  const parts = run["parts"];
-  const runner = {
-    isHeld: undefined as boolean | undefined,
-    round: jest.fn(
-      async (_isNewTarget: boolean, _pruning?: PruningState): Promise<RoundResult> => ({
-        savedUntilMs: site.nowMs,
-        blobsSavedUntilMs: site.nowMs,
-        snapshotMs: null,
-        problem: null,
-      }),
-    ),
-    stop: jest.fn(async () => undefined),
-  };
-  const setting = readBackupSetting("/backup every=1s");
-  const { replicator } = parts.objectLayer;
-  const backupHold = new BackupHold(setting, parts.metastore);
-  const scheduler = new BackupScheduler({
-    ...parts,
-    backupHold,
-    setting,
-    hasPassword: true,
-    runner,
-    replicator,
-    url: run.uuid,
-    view: () => run.cluster.view(),
-  });
-  new Worker({ ...parts, name: "backup", intervalMs: 250, step: () => scheduler.step().then(() => "idle") }).start();
-  return { ...runner, runner, backupHold, status: () => scheduler.status(), hasSeenKey: () => scheduler.hasSeenKey() };
-}
-
+/** Simulated nodes with `every=1s`, whose rounds succeed unless a test says otherwise. */
 async function setUp(count: number) {
   const site = await Site.start(1, count);
+  const schedule = (run: NodeRun) => {
+    const parts = run["parts"];
+    const runner = {
+      round: jest.fn(
+        async (_isNewTarget: boolean, _pruning?: PruningState): Promise<RoundResult> => ({
+          savedUntilMs: site.nowMs,
+          blobsSavedUntilMs: site.nowMs,
+          snapshotMs: null,
+          problem: null,
+        }),
+      ),
+      stop: jest.fn(async () => undefined),
+    };
+    const setting = readBackupSetting("/backup every=1s");
+    const { replicator } = parts.objectLayer;
+    const scheduler = new BackupScheduler({
+      ...parts,
+      setting,
+      hasPassword: true,
+      runner,
+      replicator,
+      url: run.uuid,
+      view: () => run.cluster.view(),
+    });
+    new Worker({ ...parts, name: "backup", intervalMs: 250, step: () => scheduler.step().then(() => "idle") }).start();
+    return { ...runner, status: () => scheduler.status(), hasSeenKey: () => scheduler.hasSeenKey() };
+  };
   type Scheduled = ReturnType<typeof schedule>;
-  const [first, second, third] = site.cluster.running().map((run) => schedule(site, run)) as [
-    Scheduled,
-    Scheduled,
-    Scheduled,
-  ];
-  return { site, first, second, third, pass: (ms: number) => site.cluster.pass(ms) };
+  const [first, second, third] = site.cluster.running().map(schedule) as [Scheduled, Scheduled, Scheduled];
+  return { site, first, second, third, schedule, pass: (ms: number) => site.cluster.pass(ms) };
 }
 
 test("one node runs the rounds, even a long one, and all nodes show the result", async () => {
@@ -128,47 +116,18 @@ test("a backup whose snapshots fail is overdue, although its changes are saved",
 });
 
 test("a backup that has never succeeded is overdue after 15 intervals, despite a restart", async () => {
-  const { site, first, pass } = await setUp(1);
+  const { site, first, schedule, pass } = await setUp(1);
   first.round.mockRejectedValue(new Error("no such bucket"));
   await pass(10_000);
   expect(first.status().overdue).toBe(false);
   site.cluster.kill(site.first, "a restart", 0);
   await site.heal();
-  const restarted = schedule(site, site.first.run as NodeRun);
+  const restarted = schedule(site.first.run as NodeRun);
   restarted.round.mockRejectedValue(new Error("no such bucket"));
   await pass(3_000);
   expect(restarted.status()).toMatchObject({ overdue: true, saved_until: null, encrypted: null });
-  const summary = "The continuous backup to /backup is not complete yet: no such bucket.";
-  const remedy = "Until the backup works, this cluster sends no events and writes no SQL index.";
+  const text = "The continuous backup to /backup is not complete yet: no such bucket.";
   expect(aboutBackup(stub({ continuous_backup: restarted.status(), scheduled_backups: [] }))).toEqual([
-    { level: "bad", code: "backup_late", summary, remedy, text: `${summary} ${remedy}` },
+    { level: "bad", code: "backup_late", summary: text, remedy: null, text },
   ]);
-});
-
-test("all nodes of a new cluster are held until a round has seen the target, but not until that round ends", async () => {
-  const { first, third, pass } = await setUp(3);
-  first.round.mockReturnValue(new Promise(() => undefined));
-  expect(third.backupHold.isHeld()).toBe(true);
-  await pass(2_000);
-  expect(third.backupHold.isHeld()).toBe(true);
-  first.runner.isHeld = false;
-  await pass(1_000);
-  expect(third.backupHold.isHeld()).toBe(false);
-});
-
-test("a cluster in use is held only once the target is known to be another cluster's, and then across a restart", async () => {
-  const site = await Site.start(1, 1);
-  await site.ask(site.first, ({ objects }) => objects.put(OBJECT, bodyOf(Buffer.from("a"))));
-  const node = schedule(site, site.first.run as NodeRun);
-  node.round.mockRejectedValue(new Error("no route"));
-  await site.cluster.pass(3_000);
-  expect(node.backupHold.isHeld()).toBe(false);
-  node.runner.isHeld = true;
-  await site.cluster.pass(1_000);
-  site.cluster.kill(site.first, "a restart", 0);
-  await site.heal();
-  const restarted = schedule(site, site.first.run as NodeRun);
-  restarted.round.mockRejectedValue(new Error("no route"));
-  await site.cluster.pass(3_000);
-  expect(restarted.backupHold.isHeld()).toBe(true);
 });

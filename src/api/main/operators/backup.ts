@@ -49,7 +49,11 @@ export function backupRoutes(context: OperatorContext, blobs: BlobContext): Rout
   });
   router.post(expressPath("backup-state"), async (req, res) => {
     const { secret: _checked, ...given } = await operation(context, req, res);
-    sendJson(res, 200, await noteState(context, given, req.query));
+    const noted = await noteState(context, given, req.query);
+    // Not in `noteState`, because the snapshots that a server makes by itself confirm nothing.
+    if (stateIn(given).state === "saved" && context.backupHold.hasBegun())
+      await context.objects.noteBackup(() => context.backupHold.end());
+    sendJson(res, 200, noted);
   });
   router.get(expressPath("backup-content"), forOperators, (req, res) => sendContent(blobs, req, res));
   router.put(expressPath("backup-content"), forOperators, (req, res) =>
@@ -66,13 +70,15 @@ export async function sendListing(context: OperatorContext, req: Request, res: R
 }
 
 export async function clusterState(
-  { cluster, backend, objects, encryptedBackup, webIdentities }: OperatorContext,
-  { position }: Record<string, unknown>,
+  { cluster, backend, objects, encryptedBackup, backupHold, storedKeys, webIdentities }: OperatorContext,
+  { position, removals }: Record<string, unknown>,
 ): Promise<ClusterState> {
   const volumes = [backend.store, ...cluster.view().nodes.map(({ knownStore }) => knownStore)];
   const encrypted = encryptedBackup();
   return {
     ...(position !== undefined && { has_position: await objects.hasPosition(positionIn(position)) }),
+    ...(removals !== undefined && { removals: await storedKeys.removals() }),
+    can_hold: backupHold.canBegin(),
     backups_ended: Number.isFinite(objects.backups.heldSinceMs()) ? undefined : objects.backups.last()?.ended,
     encrypted_target: encrypted?.target,
     has_seen_key: encrypted?.hasSeenKey,
@@ -167,6 +173,8 @@ export async function restoreLine(
     await objects.bucketRequests.set(String(given["bucket"]), settingsIn(given["settings"]));
   } else if (given["bans"] !== undefined) {
     await objects.bans.restore(parseHasRequest(fieldsOf(given["bans"])), signal);
+  } else if (given["isCopy"] === true) {
+    await objects.noteBackup(() => context.backupHold.begin());
   } else if (given["isFromMinio"] === true) {
     await objects.bucketRequests.setMinioOrigin();
   } else if (given["accessKey"] !== undefined) {

@@ -15,20 +15,28 @@ export function aboutBackup(status: Status): Notice[] {
     continuous?.shrunk ? { ...backup, shrunk: false } : backup;
   return [
     ...(continuous ? aboutContinuous(continuous) : []),
+    ...(continuous?.held ? [aboutHold()] : []),
     ...scheduled.flatMap((job) => aboutScheduled(job.target === continuous?.target ? withoutRepeatedLoss(job) : job)),
     ...(last ? aboutLast(withoutRepeatedLoss(last), scheduled) : []),
   ];
 }
 
+function aboutHold(): Notice {
+  const summary =
+    "This cluster sends no events and writes no SQL index, because it was restored from the backup of another one, " +
+    "and may be a test copy.";
+  const remedy = 'If it replaces that cluster, finish the restore, and run "cask backup TARGET" once, with any target.';
+  return notice("bad", "backup_held", summary, remedy);
+}
+
 function aboutContinuous(backup: ContinuousBackupStatus): Notice[] {
   const { target, saved_until, lag_seconds, blobs_lag_seconds, overdue, error } = backup;
   const subject = `The continuous backup to ${target}`;
-  const effect = backup.held ? "Until the backup works, this cluster sends no events and writes no SQL index." : null;
   if (!overdue) {
     if (error === null) return [];
     const summary = `${subject} has a problem: ${error}.`;
-    if (backup.shrunk) return [notice("bad", "backup_shrunk", summary, effect)];
-    return [notice("warn", "backup_failed", summary, effect)];
+    if (backup.shrunk) return [notice("bad", "backup_shrunk", summary)];
+    return [notice("warn", "backup_failed", summary)];
   }
   const lag = `is ${formatSeconds(lag_seconds)} behind, and ${formatSeconds(blobs_lag_seconds)} for blobs stored by hash`;
   const state = saved_until === null ? "is not complete yet" : lag;
@@ -37,7 +45,6 @@ function aboutContinuous(backup: ContinuousBackupStatus): Notice[] {
       "bad",
       "backup_late",
       `${subject} ${state}: ${error ?? describeUnsent(backup) ?? "it is still sending data, or too few nodes respond"}.`,
-      effect,
     ),
   ];
 }

@@ -25,6 +25,7 @@ export type NoticeCode =
   | "backup_failed"
   | "backup_shrunk"
   | "backup_incomplete"
+  | "backup_held"
   | "webhook_backlog"
   | "webhook_problem"
   | "events_expired"

@@ -49,7 +49,6 @@ function createRounds({ setting, password, source }: RoundRequest): Rounds {
     clock,
     signal,
     onNote: (text) => tell({ kind: "note", text }),
-    onHold: (isHeld) => tell({ kind: "hold", isHeld }),
   });
 }
 

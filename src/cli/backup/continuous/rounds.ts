@@ -43,8 +43,6 @@ export interface RoundsOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly onNote: (text: string) => void;
-  /** Called as soon as a round knows whether the target belongs to another cluster. */
-  readonly onHold?: (isHeld: boolean) => void;
 }
 
 interface Round extends RoundContext {
@@ -158,9 +156,7 @@ export class Rounds {
     const unchanged = await this.inventoryIfQuiet(round);
     let inventory = unchanged ?? (await this.takeInventory(round));
     this.assertMayWrite(inventory, isNewTarget);
-    const isSecondWriter = await mustGiveWay(round.cask, inventory.own);
-    this.options.onHold?.(isSecondWriter);
-    if (isSecondWriter) {
+    if (await mustGiveWay(round.cask, inventory.own)) {
       throw new CaskError("PRECONDITION_FAILED", `nothing is saved, because ${this.secondWriterAdvice()}`);
     }
     let catchUp: CatchUp;
@@ -257,7 +253,6 @@ export class Rounds {
     const isEmpty = catalog.length === 0 && !hasFormatMarker;
     if (own.length > 0 || (isEmpty && isNewTarget)) return;
     const mayReplaceOther = isNewTarget && catalog.some(({ error }) => !error);
-    if (mayReplaceOther) this.options.onHold?.(true);
     const reason = mayReplaceOther
       ? `the target has the backup of another cluster, or of lost disks. If this cluster replaces that one, run "${this.command("restore")} --keys". To continue the backup from this cluster afterwards`
       : "this cluster's snapshots are gone from the target, or damaged. Mount its disk or bring them back. If instead this cluster's disks are an old copy, first see \"If the backup is newer than the cluster\" in docs/backup-reference.md. To start a new backup";

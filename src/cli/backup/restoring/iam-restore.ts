@@ -6,7 +6,8 @@
  */
 
 import { CaskError, hasCode } from "../../../core/errors.ts";
-import type { SealedKey, SealedPolicy } from "../../../model/iam/iam-records.ts";
+import { type Removals, type SealedKey, type SealedPolicy, validSinceMs } from "../../../model/iam/iam-records.ts";
+import { fetchRemovals } from "../cluster-info.ts";
 import type { AccessLimit } from "./access-limit.ts";
 import { isSameKey } from "./comparison.ts";
 import type { CurrentSettings } from "./current-settings.ts";
@@ -16,11 +17,15 @@ import type { SavedAccess } from "./saved-access.ts";
 
 export interface IamStates {
   readonly saved: SavedAccess;
-  readonly cluster: Pick<CurrentSettings, "keys" | "policies">;
+  readonly cluster: Pick<CurrentSettings, "keys" | "policies" | "hasObjects">;
   readonly limit: AccessLimit | undefined;
   /** Whether the cluster has all changes of the state. It has then removed each key and policy that it lacks. */
   readonly hasState: () => Promise<boolean>;
+  /** Whether the cluster has replaced the one that saved the state. Its own newest state then limits the restore. */
+  readonly isReplaced: () => Promise<boolean>;
 }
+
+const REMOVED = "it was removed later";
 
 export class IamRestore {
   private readonly run: RestoreRun;
@@ -30,7 +35,9 @@ export class IamRestore {
   /** The policy names that mean something else in the later state, or of which that is unknown. */
   private readonly revokedPolicies = new Set<string>();
   private readonly revokedKeys = new Set<string>();
-  private hasRemovedMissing = false;
+  private removals: Removals | undefined;
+  /** Why none of the keys and policies that the cluster lacks may return. */
+  private reasonForAll: string | undefined;
 
   constructor(run: RestoreRun, states: IamStates) {
     this.run = run;
@@ -54,7 +61,10 @@ export class IamRestore {
     }
     const lacksKey = saved.keys.keys().some((name) => !cluster.keys.has(name));
     const lacksPolicy = saved.policies.keys().some((name) => !cluster.policies.has(name));
-    this.hasRemovedMissing = (lacksKey || lacksPolicy) && (await this.states.hasState());
+    if (lacksKey || lacksPolicy) {
+      this.removals = await fetchRemovals(this.run.options.cask);
+      this.reasonForAll = await this.whyNoneReturns();
+    }
     // A stored policy overrides the built-in one of its name, so it matters even to a state that lacks it.
     for (const name of [...cluster.policies.keys(), ...(limit?.access.policies.keys() ?? [])]) {
       if (saved.policies.has(name)) continue;
@@ -88,8 +98,23 @@ export class IamRestore {
     return undefined;
   }
 
-  private noteRemoved(what: string): void {
-    this.run.note(`left out ${what}, because it was removed later; ${ROLLBACK_OPTION} restores it`);
+  private async whyNoneReturns(): Promise<string | undefined> {
+    const { cluster, hasState, isReplaced } = this.states;
+    if (await hasState()) return REMOVED;
+    if (await isReplaced()) return "this cluster has continued the backup without it";
+    // Objects are restored last, so a recovery without any is still under way.
+    if (!this.removals && cluster.hasObjects) return "the node is too old to tell whether it was removed later";
+    return undefined;
+  }
+
+  /** A revocation from before the saved key was valid concerns a former key of its name. */
+  private isKeyRemoved(saved: SealedKey): boolean {
+    const removal = this.removals?.keys.find(({ name }) => name === saved.name);
+    return removal !== undefined && (removal.ms === null || removal.ms > validSinceMs(saved));
+  }
+
+  private noteRemoved(what: string, reason: string): void {
+    this.run.note(`left out ${what}, because ${reason}; ${ROLLBACK_OPTION} restores it`);
   }
 
   private noteAdded(what: string, remedy: string): void {
@@ -102,7 +127,11 @@ export class IamRestore {
     const { name } = saved;
     const what = `the policy ${name}`;
     const present = cluster.policies.get(name);
-    if (!present && this.hasRemovedMissing) return this.noteRemoved(what);
+    const removal = this.removals?.policies.includes(name) ? REMOVED : this.reasonForAll;
+    if (!present && removal !== undefined) {
+      this.revokedPolicies.add(name);
+      return this.noteRemoved(what, removal);
+    }
     const later = limit && (await this.compare(saved, limit.access.policies.get(name)));
     if (later && later !== "same") this.revokedPolicies.add(name);
     if (!present && later === "different") {
@@ -156,7 +185,11 @@ export class IamRestore {
       if (run.options.keys && !isSameKey(saved, present)) run.note(differs);
       return;
     }
-    if (this.hasRemovedMissing) return this.noteRemoved(what);
+    const removal = this.isKeyRemoved(saved) ? REMOVED : this.reasonForAll;
+    if (removal !== undefined) {
+      this.revokedKeys.add(saved.name);
+      return this.noteRemoved(what, removal);
+    }
     const conflict = revocation === undefined ? this.whyConflicting(saved) : undefined;
     if (conflict !== undefined && run.options.keys) {
       run.addProblem(`${what}: left out, because ${conflict}; ${ROLLBACK_OPTION} restores both`);
@@ -175,8 +208,7 @@ export class IamRestore {
   /** Returns why the key would allow something that the later state may not, or undefined. */
   private whyRevoked(saved: SealedKey): string | undefined {
     const { limit } = this.states;
-    if (!limit) return undefined;
-    if (!isSameKey(saved, limit.access.keys.get(saved.name))) return limit.reason;
+    if (limit && !isSameKey(saved, limit.access.keys.get(saved.name))) return limit.reason;
     const policy = saved.policies?.find((name) => this.revokedPolicies.has(name));
     if (policy !== undefined) return `its policy ${policy} may have been changed later`;
     const parent = saved.account?.parent;

@@ -31,6 +31,8 @@ export interface RestoreSources extends Omit<ObjectSources, "saved" | "guard"> {
   readonly presentBlobs: KeyTable;
   /** Whether the cluster has all changes of the state. */
   readonly hasState: () => Promise<boolean>;
+  /** See `IamStates`. */
+  readonly isReplaced: () => Promise<boolean>;
 }
 
 interface Parts {

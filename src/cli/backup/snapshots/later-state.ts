@@ -59,6 +59,15 @@ export async function readLaterState<T>(
   }
 }
 
+/** Whether the running cluster has taken the place of the one that saved a state, and has saved its own since. */
+export async function isReplacedByOwnCluster(target: Target, found: FoundSnapshot<unknown>): Promise<boolean> {
+  const { ownCluster } = found;
+  if (ownCluster === undefined) return false;
+  const all = await candidatesFor(target, found.catalog, { wanted: "" });
+  const restored = all.find(({ name }) => name === found.name) as Candidate;
+  return restored.cluster !== ownCluster && lineageOf(restored.cluster, all).includes(ownCluster);
+}
+
 /** Returns a later snapshot of which only change files are left. Pruning never removes the newest state. */
 async function findDeletedSnapshot(target: Target, newest: Candidate): Promise<string | undefined> {
   // A snapshot is written before its change files, so it must be listed after them.

@@ -59,7 +59,6 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
       random,
       log,
     }),
-    backupHold: parts.backupHold,
     metastore,
     replicator: objectLayer.replicator,
     view: () => members.cluster.view(),
@@ -75,7 +74,11 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
     log,
   });
   return {
-    status: () => ({ ...scheduler.status(), ...(sharesDevice && { same_device: true }) }),
+    status: () => ({
+      ...scheduler.status(),
+      ...(parts.backupHold.isHeld() && { held: true }),
+      ...(sharesDevice && { same_device: true }),
+    }),
     encryptedBackup() {
       const { target, runner, encrypted } = scheduler.status();
       const isEncryptedByPeer = encrypted && runner !== config.CASK_BASE_URL;

@@ -30,8 +30,6 @@ export interface Progress {
   readonly isFailing: boolean;
   /** False once the target has held a snapshot of this cluster. */
   readonly isNewTarget: boolean;
-  /** See `BackupHold`. Stored records may lack it. */
-  readonly isHeld?: boolean | undefined;
   /** Whether the last successful round had a password, which must fit the target. Stored records may lack it. */
   readonly isEncrypted?: boolean | undefined;
   /** Whether this runner's last round has succeeded with a password. Read it with `hasSeenKey`. */
@@ -91,7 +89,6 @@ export function statusOf(progress: Progress, nowMs: number): ContinuousBackupSta
     unsent_bytes: unsent?.bytes ?? 0,
     unsent_blobs: unsent?.blobs ?? 0,
     overdue: lagMsOf(savedUntilMs) > overdueAfterMs(progress) || areBlobsOverdue || isSnapshotOverdue,
-    ...(progress.isHeld && { held: true }),
     ...(progress.hasLoss && error !== null && { shrunk: true }),
     error,
   };

@@ -52,7 +52,6 @@ interface Started {
  */
 export class RunnerProcess implements Runner {
   unsent: Unsent | undefined;
-  isHeld: boolean | undefined;
   private readonly options: RunnerProcessOptions;
   private starting: Promise<Started> | undefined;
   private abandonRound: (error: Error) => void = () => undefined;
@@ -69,7 +68,6 @@ export class RunnerProcess implements Runner {
     const onMessage = (message: RunnerMessage) => {
       if (message.kind === "unsent") this.unsent = message.unsent;
       else idle.progress();
-      if (message.kind === "hold") this.isHeld = message.isHeld;
       if (message.kind === "finished") resolve(message.result);
       if (message.kind === "failed") reject(new Error(message.error));
     };
@@ -89,7 +87,6 @@ export class RunnerProcess implements Runner {
   }
 
   async stop(): Promise<void> {
-    this.isHeld = undefined;
     const started = await this.starting?.catch(() => undefined);
     if (!started) return;
     this.starting = undefined;

@@ -8,7 +8,6 @@ import { type BackupSetting, targetLabel } from "../../../config/backup-setting.
 import { messageOf } from "../../../core/errors.ts";
 import { Succession } from "../../../dht/cluster/succession.ts";
 import type { MetadataServices } from "../../../model/metadata/replication/replicator.ts";
-import type { BackupHold } from "./hold.ts";
 import { hasSeenKey, isOverdueForDaily, keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
 
 /** The runner renews its record at least once in each interval, within these limits. */
@@ -23,8 +22,6 @@ const ERROR_MAX_CHARS = 1_000;
 /** Carries out rounds, one at a time. */
 export interface Runner {
   readonly unsent?: Unsent | undefined;
-  /** Whether the target belongs to another cluster. Undefined until a round has found that out. */
-  readonly isHeld?: boolean | undefined;
   round(isNewTarget: boolean, pruning?: PruningState): Promise<RoundResult>;
   /** Interrupts a running round, and forgets the earlier ones. */
   stop(): Promise<void>;
@@ -37,7 +34,6 @@ export interface SchedulerOptions extends Omit<MetadataServices, "random"> {
   /** This node's address, for the status. */
   readonly url: string;
   readonly runner: Runner;
-  readonly backupHold: Pick<BackupHold, "isHeld">;
 }
 
 /**
@@ -85,19 +81,17 @@ export class BackupScheduler {
 
   /** Must be called several times in each interval. It never waits for the target. */
   async step(): Promise<void> {
-    const { clock, runner } = this.options;
+    const { clock } = this.options;
     // A failed attempt makes the node report itself as cut off, so it is repeated even if it is now another node's
     // turn.
     if (this.isOutOfTouch) await this.fetchRecord();
     if (!this.isOwnTurn()) return this.stop();
     if (!this.own && !(await this.takeOver())) return;
-    // The first round may take days, and events must not wait for its end.
-    const hasHoldChanged = runner.isHeld !== undefined && runner.isHeld !== this.own?.isHeld;
     if (!this.round && clock.nowMs() >= this.nextRoundMs) {
       this.round = this.runRound().finally(() => {
         this.round = undefined;
       });
-    } else if (hasHoldChanged || clock.nowMs() >= this.nextRenewalMs) {
+    } else if (clock.nowMs() >= this.nextRenewalMs) {
       await this.record({});
     }
   }
@@ -110,7 +104,7 @@ export class BackupScheduler {
   }
 
   private stored(): Progress {
-    const { metastore, setting, backupHold } = this.options;
+    const { metastore, setting } = this.options;
     const record = metastore.records.get(PROGRESS, keyOf(this.target));
     if (record.state === "present") return record.value.progress;
     return {
@@ -121,7 +115,6 @@ export class BackupScheduler {
       renewedMs: 0,
       isFailing: false,
       isNewTarget: record.state === "absent",
-      isHeld: backupHold.isHeld(),
       savedUntilMs: null,
       blobsSavedUntilMs: null,
       error: null,
@@ -197,8 +190,7 @@ export class BackupScheduler {
   private async record(change: Partial<Progress>): Promise<void> {
     const { runner, metastore, replicator, clock, log } = this.options;
     if (!this.own) return;
-    const { unsent, isHeld = this.own.isHeld } = runner;
-    const progress = { ...this.own, ...change, unsent, isHeld, renewedMs: metastore.clock.wallMs() };
+    const progress = { ...this.own, ...change, unsent: runner.unsent, renewedMs: metastore.clock.wallMs() };
     this.own = progress;
     // The margin lets the end of the next round serve as the renewal.
     this.nextRenewalMs = clock.nowMs() + 1.5 * this.renewMs;

@@ -121,6 +121,7 @@ export class BackupProcess {
       const more = {
         backend: { store: node.store },
         encryptedBackup: () => undefined,
+        backupHold: { canBegin: () => false },
         journal: node.blobs.journal,
         lostBlobs: { noteWitnessed: async () => undefined },
       };

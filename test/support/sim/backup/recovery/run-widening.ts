@@ -1,6 +1,7 @@
 /**
  * Access and objects change at random, and random restores without `--rollback-access` come in between, into the
- * cluster that has made the backup. After none of them may anybody do more to an existing object than before.
+ * cluster that has made the backup, or into one that was recovered from it. After none of them may anybody do more to
+ * an existing object than before.
  */
 
 import assert from "node:assert/strict";
@@ -11,13 +12,15 @@ import { allow, deny } from "../../../access/policies.ts";
 import { MemoryTarget } from "../../../backup/memory-target.ts";
 import { BackupProcess } from "../backup-process.ts";
 import { linesOfCluster } from "../judge.ts";
-import { type Node, Site } from "../site.ts";
+import { HOUR_MS, type Node, Site } from "../site.ts";
 import { BUCKETS, Intruder, NAMES, setPolicy } from "./intruder.ts";
 import { Rights } from "./rights.ts";
 import { assertNoWidening } from "./rules.ts";
 
 const RESTORES_COUNT = 12;
 const CHANGES_PER_RESTORE_COUNT = 4;
+/** Gives the new cluster other random ids than any seed has. */
+const NEW_SEED_OFFSET = 1_000_000;
 
 /** Rejects with an AssertionError that names the restore. */
 export async function runWidening(seed: number, more: Partial<RestoreOptions> = {}): Promise<void> {
@@ -37,16 +40,51 @@ export async function runWidening(seed: number, more: Partial<RestoreOptions> = 
 
     await site.ask(site.first, (node) => changeAcls(site, node));
 
-    const command = { ...randomCommand(site, savedTimesMs), ...more };
-    const before = new Rights(await linesOfCluster(site));
-    await backup.restore(command);
-    const after = new Rights(await linesOfCluster(site));
-    try {
-      assertNoWidening({ before, after });
-      assert.deepEqual(after.iam, before.iam, "a key or a policy that was removed or changed is back");
-    } catch (error) {
-      assert.fail(`after the restore ${JSON.stringify(command)}, ${(error as Error).message}`);
-    }
+    await restoreWithoutWidening(site, backup, { ...randomCommand(site, savedTimesMs), ...more });
+  }
+}
+
+/** Recovers a cluster, and removes its keys and policies one by one, each followed by a restore of the lost cluster. */
+export async function runWideningAfterRecovery(seed: number, more: Partial<RestoreOptions> = {}): Promise<void> {
+  const lost = await Site.start(seed, 1);
+  const target = new MemoryTarget();
+  const intruder = new Intruder(lost);
+  await intruder.setUp();
+  await intruder.grow();
+  const { snapshot } = await new BackupProcess(lost, lost.first, target).backUp();
+
+  const site = await Site.start(seed + NEW_SEED_OFFSET, 1);
+  await site.skip(lost.nowMs - site.nowMs + HOUR_MS);
+  const backup = new BackupProcess(site, site.first, target);
+  await backup.restore({ keys: true });
+  const namesIn = (each: Site) =>
+    each.ask(each.first, async (node) => (await node.storedKeys.list()).map(({ name }) => name));
+  assert.deepEqual(await namesIn(site), await namesIn(lost), "the recovery has left out a key");
+
+  const removals = new Set<(node: Node) => Promise<unknown>>([
+    ({ storedKeys }) => storedKeys.remove("analyst"),
+    ({ storedKeys }) => storedKeys.remove("shop"),
+    ({ storedKeys }) => storedKeys.remove("job-of-shop"),
+    ({ policies }) => policies.remove("unused"),
+  ]);
+  while (removals.size > 0) {
+    const removal = site.pick([...removals]);
+    removals.delete(removal);
+    await site.ask(site.first, removal);
+    if (removals.size < 2 && site.chance(0.7)) await backup.backUp();
+    await restoreWithoutWidening(site, backup, { snapshot, keys: true, replace: site.chance(0.5), ...more });
+  }
+}
+
+async function restoreWithoutWidening(site: Site, backup: BackupProcess, command: Partial<RestoreOptions>) {
+  const before = new Rights(await linesOfCluster(site));
+  await backup.restore(command);
+  const after = new Rights(await linesOfCluster(site));
+  try {
+    assertNoWidening({ before, after });
+    assert.deepEqual(after.iam, before.iam, "a key or a policy that was removed or changed is back");
+  } catch (error) {
+    assert.fail(`after the restore ${JSON.stringify(command)}, ${(error as Error).message}`);
   }
 }
 
