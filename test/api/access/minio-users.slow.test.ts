@@ -280,6 +280,9 @@ describe("a service account", () => {
     expect(await reads(JOB)).toEqual([403, 403]);
     await admin("DELETE remove-user?accessKey=ann");
     await restore(options());
+    expect(await reads(ANN)).toEqual([403, 403]);
+    expect(await reads(JOB)).toEqual([403, 403]);
+    await restore({ ...options(), rollbackAccess: true });
     expect(await reads(JOB)).toEqual([200, 403]);
     expect(onProblem.mock.calls).toEqual([[expect.stringContaining("user ann, its parent, is not the saved one")]]);
   });

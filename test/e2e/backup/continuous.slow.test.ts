@@ -67,7 +67,11 @@ async function vandalize(offsite: Server): Promise<void> {
     writeFileSync(join(folder, "cask-backup.json"), recipe().policy);
     await shell(recipe().setUp);
 
-    const settings = { ...CREDENTIALS, CASK_BACKUP: `s3://backups/cask endpoint=${offsite.url} every=1s` };
+    const settings = {
+      ...CREDENTIALS,
+      CASK_BACKUP: `s3://backups/cask endpoint=${offsite.url} every=1s`,
+      CASK_ENCRYPT_ALL: "false",
+    };
     const server = await Server.start(CASK, join(folder, "data"), settings);
     await server.send("PUT /docs");
     await server.send("PUT /docs/early", "in the snapshot");

@@ -385,7 +385,7 @@ export const BACKUP_MUTANTS = [
     what: "--keys brings back the keys that this cluster has removed",
     hunter: "backup-recovery",
     test: "test/sim/restored-access",
-    edits: [{ file: "src/cli/backup/restoring/iam-restore.ts", from: "(lacksKey || lacksPolicy) &&", to: "false &&" }],
+    edits: [{ file: "src/cli/backup/restoring/iam-restore.ts", from: "(lacksKey || lacksPolicy)", to: "(false)" }],
   },
   {
     name: "rollback-keeps-intruder",
