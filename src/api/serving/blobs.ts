@@ -14,8 +14,11 @@ export async function store(
   req: IncomingMessage,
   res: ServerResponse,
   named?: Key,
+  { isRestored = false } = {},
 ): Promise<PutResult> {
-  if (context.objects.keySelector.refusesBlobs) {
+  const { keySelector } = context.objects;
+  // A restored blob was plaintext before the loss too, so only an explicit CASK_ENCRYPT_ALL keeps it out.
+  if (isRestored ? keySelector.clusterEncryptsAll : keySelector.refusesBlobs) {
     throw new CaskError(
       "BAD_REQUEST",
       "this cluster has a master key, but a blob stored by hash can't be encrypted. Store it in a bucket, " +

@@ -43,7 +43,11 @@ testUnless(hasMinio() ? null : "it needs minio")(
     const target = ["s3://backups/cask", "--endpoint", offsite.url];
     const large = randomBytes(9 * 2 ** 20);
 
-    const server = await Server.start(CASK, join(folder, "data"), { ...settings, ...PASSWORD });
+    const server = await Server.start(CASK, join(folder, "data"), {
+      ...settings,
+      ...PASSWORD,
+      CASK_ENCRYPT_ALL: "false",
+    });
     await server.send("PUT /personnel");
     await server.send("PUT /personnel/large", large);
     await untilSaved(server);

@@ -71,8 +71,9 @@ export async function putBlob(
   req: IncomingMessage,
   res: ServerResponse,
   key?: Key,
+  options?: { readonly isRestored: boolean },
 ): Promise<void> {
-  answerStored(req, res, await store(context, req, res, key));
+  answerStored(req, res, await store(context, req, res, key, options));
 }
 
 /** Responds with Go Cask's `key` and `success`, and the number of replicas. */

@@ -57,7 +57,7 @@ export function backupRoutes(context: OperatorContext, blobs: BlobContext): Rout
   });
   router.get(expressPath("backup-content"), forOperators, (req, res) => sendContent(blobs, req, res));
   router.put(expressPath("backup-content"), forOperators, (req, res) =>
-    putBlob(blobs, req, res, parseKey(req.params["key"] as string)),
+    putBlob(blobs, req, res, parseKey(req.params["key"] as string), { isRestored: true }),
   );
   return router;
 }
