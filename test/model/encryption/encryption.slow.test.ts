@@ -148,7 +148,12 @@ test("with a master key, every new object is encrypted, whichever way it comes",
   await s3.completeMultipartUpload({ ...part, MultipartUpload: { Parts: [{ ...part, ETag: CopyPartResult?.ETag }] } });
   for (const name of ["a", "parts", "http", "copy"]) expect(await s3.headObject(at(name))).toMatchObject(SSE);
   await expectHidden();
-  await http("PUT", `/file/sha1:${hash("sha1", MARKER)}/`, MARKER);
+
+  const putBlob = () => http("PUT", `/file/sha1:${hash("sha1", MARKER)}/`, MARKER);
+  expect((await putBlob()).text).toContain("CASK_ENCRYPT_ALL=false");
+  await expectHidden();
+  await start(OLD, { CASK_ENCRYPT_ALL: "false" });
+  await putBlob();
   expect(await filesWith(root, MARKER)).not.toEqual([]);
 });
 
@@ -330,7 +335,8 @@ test("a node asks for a key that deleted objects need, but not for one that only
 
   jest.spyOn(GarbageCollector.prototype, "step").mockResolvedValue("idle");
   await start(`${NEW},${OLD}`);
-  await cask("purge", "--all", "--yes");
+  // "cask purge" would wait for the collector.
+  expect((await http("DELETE", "/files/?deleted")).status).toBe(200);
   expect(await cask("status")).toContain(`${OLD_ID}: needed by 2 versions`);
   await start(NEW);
   expect(await cask("status")).not.toContain(OLD_ID);

@@ -96,7 +96,8 @@ test("settings, versions, uploads, access keys and policies read as they did on 
 });
 
 test("bucket settings apply to new requests", async () => {
-  await start();
+  // Otherwise the master key would encrypt the object, whatever the bucket says.
+  await start({ CASK_ENCRYPT_ALL: "false" });
   expect((await anonymous("/data/open/a")).body).toBe("open/a");
   expect((await anonymous("/data/open/denied")).code).toBe("AccessDenied");
   await s3("PUT", "/public/a", "public");
