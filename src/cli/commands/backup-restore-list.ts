@@ -67,9 +67,11 @@ export async function runListRestore(
 async function readList(path: string): Promise<KeyTable> {
   const isInput = path === "-";
   const name = isInput ? "the standard input" : path;
-  const hashes = await readHashList(isInput ? process.stdin : createReadStream(path), name).catch((error: unknown) => {
+  const input = isInput ? process.stdin : createReadStream(path);
+  const { hashes, problem } = await readHashList(input, name).catch((error: unknown) => {
     throw asCaskError(error, "BAD_REQUEST", `can't read ${name}`);
   });
+  if (problem) throw new CaskError("BAD_REQUEST", `nothing was restored, because ${problem}`);
   if (hashes.count > 0) return hashes;
   throw new CaskError("BAD_REQUEST", "nothing was restored, because the list is empty. Check the query that makes it");
 }

@@ -1,12 +1,14 @@
 import { TextDecoder } from "node:util";
 import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
-import { CaskError } from "../../core/errors.ts";
 import { exportedKeyIn } from "../../core/key.ts";
 import { KeyTable } from "../../dht/storage/key-table.ts";
 
 /** A file without line ends is refused before it fills the memory. */
 const LINE_MAX_CHARS = 1_000;
 const SHOWN_CHARS = 60;
+
+/** An input with so many more bad lines than hashes is no list, and is not read to its end. */
+const BAD_LINES_MAX_EXCESS = 1_000;
 
 /** What exports print in place of a hash, and what to do about it. The first match counts. */
 const CAUSES: readonly { readonly pattern: RegExp; readonly advice: string }[] = [
@@ -45,25 +47,32 @@ const CAUSES: readonly { readonly pattern: RegExp; readonly advice: string }[] =
 
 const USUAL_ADVICE = "Export one SHA-1 on each line";
 
-/**
- * Reads one hash from each line, as databases export them. It needs about 30 bytes for each. Rejects with BAD_REQUEST
- * at the first line that is neither a hash nor empty, because a failed query often leaves its error message in the
- * list.
- */
-export async function readHashList(chunks: AsyncIterable<Uint8Array>, name: string): Promise<KeyTable> {
+export interface HashList {
+  readonly hashes: KeyTable;
+  /** Names the first line that is neither a hash nor empty. A failed query often leaves its message in the list. */
+  readonly problem: string | undefined;
+}
+
+/** Reads one hash from each line, as databases export them. It needs about 30 bytes for each. */
+export async function readHashList(chunks: AsyncIterable<Uint8Array>, name: string): Promise<HashList> {
   const hashes = new KeyTable();
+  let problem: string | undefined;
   let lineNumber = 0;
+  let badCount = 0;
   for await (const lines of linesIn(chunks)) {
     for (const line of lines) {
       lineNumber++;
       const text = line.trim();
       if (text === "") continue;
       const hash = exportedKeyIn(text);
-      if (!hash) throw noHash(`line ${lineNumber} of ${name}`, text, adviceFor(text, hashes.count === 0));
-      hashes.insert(hash);
+      if (hash) hashes.insert(hash);
+      else {
+        problem ??= noHash(`line ${lineNumber} of ${name}`, text, adviceFor(text, hashes.count === 0));
+        if (++badCount > hashes.count + BAD_LINES_MAX_EXCESS) return { hashes, problem };
+      }
     }
   }
-  return hashes;
+  return { hashes, problem };
 }
 
 /** Yields the complete lines of each chunk. */
@@ -86,7 +95,7 @@ function adviceFor(text: string, isFirst: boolean): string {
   return isFirst ? `${USUAL_ADVICE}, without a heading` : USUAL_ADVICE;
 }
 
-function noHash(place: string, text: string, advice: string): CaskError {
+function noHash(place: string, text: string, advice: string): string {
   const shown = JSON.stringify(text.length > SHOWN_CHARS ? `${text.slice(0, SHOWN_CHARS)}…` : text);
-  return new CaskError("BAD_REQUEST", `nothing was changed, because ${place} is not a hash: ${shown}. ${advice}`);
+  return `${place} is not a hash: ${shown}. ${advice}`;
 }

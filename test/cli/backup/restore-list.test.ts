@@ -120,7 +120,7 @@ test("reads the list from the standard input", async () => {
 test("refuses an empty list, one with other text, and a target without snapshots", async () => {
   await server.site.renew();
   await expect(restoreList([])).rejects.toThrow("nothing was restored, because the list is empty");
-  await expect(restoreList([inList, "ERROR: timeout"])).rejects.toThrow(/^nothing was changed, because line 2 of /);
+  await expect(restoreList([inList, "ERROR: timeout"])).rejects.toThrow(/^nothing was restored, because line 2 of /);
   expect(await server.statusOf(inList)).toBe(404);
   target = await folders.make();
   await expect(restoreList([inList])).rejects.toThrow("has no snapshots");

@@ -8,7 +8,9 @@ async function* inChunks(bytes: Buffer, chunkBytes: number) {
 }
 
 async function read(bytes: Buffer | string, chunkBytes = 65_536) {
-  return [...(await readHashList(inChunks(Buffer.from(bytes), chunkBytes), "used.txt")).keys()];
+  const { hashes, problem } = await readHashList(inChunks(Buffer.from(bytes), chunkBytes), "used.txt");
+  if (problem) throw new Error(problem);
+  return [...hashes.keys()];
 }
 
 test.each([
@@ -69,5 +71,5 @@ test("refuses an endless line at once", async () => {
   async function* endless() {
     for (;;) yield Buffer.alloc(4_096, "x");
   }
-  await expect(readHashList(endless(), "the input")).rejects.toThrow(/line 1 of the input is not a hash: "x{60}…"/);
+  expect((await readHashList(endless(), "the input")).problem).toMatch(/line 1 of the input is not a hash: "x{60}…"/);
 });

@@ -26,9 +26,10 @@ export interface GcOptions {
 export async function collectGarbage(cask: Cask, terminal: Terminal, options: GcOptions): Promise<void> {
   const { olderThanMs, upTo } = parseOptions(options);
   const clock = new SystemClock();
-  const { hashes, madeMs } = await readUsedList(options.keep, options.madeAt, clock.wallMs());
+  const { hashes, madeMs, problem } = await readUsedList(options.keep, options.madeAt, clock.wallMs());
   // Even a list that is refused saves the blobs that it names.
-  if (!options.dryRun) await keepBlobs(cask.requests, hashes.keys());
+  if (!options.dryRun && hashes.count > 0) await keepBlobs(cask.requests, hashes.keys());
+  if (problem) throw new CaskError("BAD_REQUEST", `nothing was marked or deleted, because ${problem}`);
   // This command has the exact share, so the nodes need not estimate it.
   const cleanUp = await cask.beginCleanUp({ olderThanMs, upTo: 1, list: digestOf(hashes, madeMs) });
   // Taken after the response, so that a slow request makes the list look older, and never newer. A list of unknown age
@@ -143,7 +144,7 @@ async function run(passes: Passes, terminal: Terminal): Promise<Tally> {
   const reportStop = () =>
     terminal.note([
       `stopped after marking at least ${amountOf(tally.newlyMarked)} and deleting at least ${amountOf(tally.amounts.deleted)}`,
-      "Repeat the command with the same list to go on. The log of the node names the deleted blobs",
+      "Repeat the command with the same file, or the same time in --made-at, to go on. The log of the node names the deleted blobs",
     ]);
   const onSignal = (name: NodeJS.Signals) => {
     reportStop();

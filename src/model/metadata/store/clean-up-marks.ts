@@ -10,7 +10,7 @@ import { hexOf, type Key, keyOfHex } from "../../../core/key.ts";
 import type { CleanUpRun, Finding, UnlistedBlob } from "../../../dht/peer/clean-up-protocol.ts";
 import type { Tombstone } from "../../../dht/peer/peer.ts";
 import type { BlobUse } from "../../../dht/replica/blob-fates.ts";
-import { recall, remember, renewToken, tokens } from "./local-state.ts";
+import { markIncomplete, recall, remember, renewToken, tokens } from "./local-state.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { addTombstone, createTombstones, hasTombstones, removeTombstone, storedTombstoneOf } from "./tombstones.ts";
 
@@ -97,6 +97,12 @@ export function renewTokenAndRun(db: SqliteFile, token: string, former: string |
   if (last) remember(db, LAST_RUN, { ...last, tokens: tokensOf(db) } satisfies LastRun);
 }
 
+/** An older copy of the database lacks the uses that have removed marks since. */
+export function markIncompleteAndLapse(db: SqliteFile): void {
+  markIncomplete(db);
+  remember(db, LAST_RUN, null);
+}
+
 /** Forgets the last run if the tokens have changed without it. Only the writer sees both at one moment. */
 function lastRunOfThisRelease(db: SqliteFile): LastRun | undefined {
   const last = recall<LastRun>(db, LAST_RUN);
@@ -156,13 +162,15 @@ export function markBlobs(db: SqliteFile, run: LocalRun, blobs: readonly Unliste
   const last = lastRunFor(db, run);
   if (last?.id !== run.id) return false;
   let { count, bytes } = last;
+  // If the clock has stepped back since the run began, the list would otherwise be newer than its own marks.
+  const nowMs = Math.max(db.nowMs, madeMs);
   for (const { key, sizeBytes, isNew } of blobs) {
     const row = rowOf(db, key);
     if (row?.run !== run.id) {
       count++;
       bytes += sizeBytes;
     }
-    const sinceMs = isNew || row?.run === NO_RUN ? db.nowMs : (row?.since_ms ?? db.nowMs);
+    const sinceMs = isNew || row?.run === NO_RUN ? nowMs : (row?.since_ms ?? nowMs);
     db.run("INSERT OR REPLACE INTO clean_up_marks VALUES (unhex(?), ?, ?)", hexOf(key), run.id, sinceMs);
   }
   const isOverLimit = run.limit !== undefined && (count > run.limit.count || bytes > run.limit.bytes);

@@ -143,7 +143,7 @@ export const WRITES = {
   retire: write(retire),
 
   markComplete: write(localState.markComplete, LOCAL),
-  markIncomplete: write(localState.markIncomplete, LOCAL, ANY_TIME),
+  markIncomplete: write(marks.markIncompleteAndLapse, LOCAL, ANY_TIME),
   remember: write(localState.remember, LOCAL, ANY_TIME),
   renewToken: write(marks.renewTokenAndRun, HALF_BALLAST, LOCAL, ANY_TIME, { renewsToken: false }),
   noteSettled: write(localState.noteSettled, HALF_BALLAST, LOCAL, ANY_TIME, {

@@ -69,6 +69,19 @@ test("marks outlast a restart, but not one with an earlier release", () => {
   expect(table.marksOf(runOf(2), [A])).toEqual([null]);
 });
 
+test("the marks in an older copy of the database have lapsed", () => {
+  mark(runOf(1), [A]);
+  table.markIncomplete();
+  expect(table.marksOf(runOf(2), [A])).toEqual([null]);
+});
+
+test("a mark is never older than its list, even if the clock steps back during the run", () => {
+  mark(runOf(9), []);
+  table.nowMs = 1;
+  table.markBlobs(runOf(9), [{ key: A, sizeBytes: 1, isNew: true }], 9);
+  expect(table.marksOf(runOf(9), [A])).toEqual([9]);
+});
+
 test("lapsed marks are dropped, however many there are", () => {
   const keys = Array.from({ length: 10_001 }, (_, i) => keyOf(i));
   mark(runOf(1), keys);

@@ -125,6 +125,17 @@ describe("on one node", () => {
     expect(await outcomesOf([named, other])).toEqual(["marked", "deleted"]);
   });
 
+  test("so does a list with a line that is no hash, or with a date in the future", async () => {
+    const [afterHeading = "", misdated = "", other = ""] = unused;
+    await gc();
+    await expect(gc(FORCED, ["blob", ...used, afterHeading])).rejects.toThrow("without a heading");
+    writeFileSync(list, misdated);
+    const tomorrow = new Date(Date.now() + DAY_MS);
+    utimesSync(list, tomorrow, tomorrow);
+    await expect(nodes.run(`gc --keep ${list} ${FORCED}`)).rejects.toThrow("in the future");
+    expect(await outcomesOf([afterHeading, misdated, other])).toEqual(["marked", "marked", "deleted"]);
+  });
+
   test("a list that looks wrong marks nothing", async () => {
     const foreign = ["1", "2", "3"].map((digit) => digit.repeat(40));
     const all = [...used, ...unused];
