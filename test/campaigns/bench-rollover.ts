@@ -33,7 +33,7 @@ import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
 import { CASK, Server } from "../support/takeover/server.ts";
 
 const TIMEOUT_MS = 3_600_000;
-const SETTINGS = { CASK_AAE_INTERVAL: "1h", CASK_LOG_LEVEL: "info" };
+const SETTINGS = { CASK_AAE_INTERVAL: "1h", CASK_LOG_LEVEL: "info", CASK_ENCRYPT_ALL: "false" };
 
 const { values } = parseArgs({
   options: {

@@ -21,10 +21,11 @@ jest.setTimeout(180_000);
 /**
  * The commands that messages of the backup advise. This file and its nightly one run each where it is advised, and with the
  * options that messages name: --accept-loss, --every never, --endpoint, --points, --keys, --snapshot, --at, --replace and --expired.
- * `attack.slow.test.ts` runs --rollback-access.
+ * `attack.slow.test.ts` runs --rollback-access, and `trial.slow.test.ts` the backup that ends a hold.
  */
 const ADVISED_COMMANDS = [
   "cask backup",
+  "cask backup TARGET",
   "cask backup list",
   "cask backup list --points",
   "cask key remove",
@@ -41,6 +42,8 @@ const MESSAGE_SOURCES = [
 ];
 /** These strings in the sources only look like commands. */
 const ENCRYPTION_PURPOSES = ["cask backup key", "cask backup names"];
+/** The servers have a master key. */
+const WITH_BLOBS = { CASK_ENCRYPT_ALL: "false" };
 
 useBackupFolder();
 
@@ -60,13 +63,13 @@ test("the advice for a blob that only the backup bans lets the restore succeed",
   writeFileSync(file, "leaked");
   const store = async (server: Server) =>
     /sha1:\w{40}/.exec(await succeeding(server, `cask put --by-hash ${file}`))?.[0];
-  const first = await Server.start(CASK, join(folder, "first"));
+  const first = await Server.start(CASK, join(folder, "first"), WITH_BLOBS);
   const key = await store(first);
   await succeeding(first, `cask rm ${key}`);
   await backUpOnce(first);
   await first.stop();
 
-  const second = await Server.start(CASK, join(folder, "second"));
+  const second = await Server.start(CASK, join(folder, "second"), WITH_BLOBS);
   await store(second);
   const { code, output } = await inShell(second, `cask restore ${target}`);
   expect(code).toBe(1);
@@ -178,7 +181,7 @@ test("the advice about expired objects brings them back", async () => {
 });
 
 test("the advice about lost data brings it back, and that about a failing job ends its warning", async () => {
-  const server = await Server.start(CASK, join(folder, "data"), { CASK_CACHE_BYTES: "0" });
+  const server = await Server.start(CASK, join(folder, "data"), { ...WITH_BLOBS, CASK_CACHE_BYTES: "0" });
   const large = (text: string) => text.repeat(2e6);
   await server.send("PUT /docs");
   await server.send("PUT /docs/a", large("a"));
