@@ -18,30 +18,46 @@ function detach(drive: string): void {
   mkdirSync(drive);
 }
 
+type Send = (method: string, path: string, body?: string) => Promise<Response>;
+
+async function withNode(folder: string, use: (send: Send) => Promise<void>): Promise<void> {
+  const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: folder, CASK_KEEP_FREE: "0" };
+  const { config } = loadConfig({ ...START_DEFAULTS.embedded, ...disk });
+  const node = await createNode({ config, log: silentLogger(), logRing: new LogRing(), onFatal: jest.fn() });
+  try {
+    const { port } = await node.start();
+    await use((method, path, body) => fetch(`http://127.0.0.1:${port}${path}`, { method, body: body ?? null }));
+  } finally {
+    await node.stop();
+  }
+}
+
 test.each(["", "data"])(
   "a node in drive/%s acknowledges and writes nothing while that is detached",
   async (below) => {
     const drive = join(await folders.make(), "drive");
-    const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: join(drive, below), CASK_KEEP_FREE: "0" };
-    const { config } = loadConfig({ ...START_DEFAULTS.embedded, ...disk });
-    const node = await createNode({ config, log: silentLogger(), logRing: new LogRing(), onFatal: jest.fn() });
-    try {
-      const { port } = await node.start();
-      const succeeds = async (method: string, path: string, body: string | null = null) =>
-        (await fetch(`http://127.0.0.1:${port}${path}`, { method, body })).ok;
-      expect(await succeeds("PUT", "/files/docs/a", "content")).toBe(true);
+    await withNode(join(drive, below), async (send) => {
+      for (const name of ["a", "other"]) expect((await send("PUT", `/files/docs/${name}`, "content")).ok).toBe(true);
       detach(drive);
       // The first failure would start the repair of the database file.
-      for (let i = 0; i < 3; i++) expect(await succeeds("PUT", `/files/docs/${i}`, "content")).toBe(false);
-      expect(await succeeds("DELETE", "/files/docs/a")).toBe(false);
-      expect(await succeeds("POST", "/", "a blob")).toBe(false);
+      for (let i = 0; i < 3; i++) expect((await send("PUT", `/files/docs/${i}`, "content")).ok).toBe(false);
+      // It may still reach the open database on the drive.
+      expect((await send("DELETE", "/files/docs/other")).ok).toBe(false);
+      expect((await send("POST", "/", "a blob")).ok).toBe(false);
       expect(readdirSync(drive)).toEqual([]);
       rmdirSync(drive);
       renameSync(`${drive}-detached`, drive);
-      await until("the node accepts uploads again", () => succeeds("PUT", "/files/docs/b", "content"));
-    } finally {
-      await node.stop();
-    }
+      // The latter happens if an upload has got as far as the segment while that was away.
+      await until("the node accepts uploads again, or names the segment that needs a restart", async () => {
+        const response = await send("PUT", "/files/docs/b", "content");
+        return response.ok || /\.seg was deleted or replaced .* restart the node/.test(await response.text());
+      });
+    });
+    await withNode(join(drive, below), async (send) => {
+      expect(await (await send("GET", "/files/docs/a")).text()).toBe("content");
+      expect((await send("GET", "/files/docs/0")).status).toBe(404);
+      expect((await send("PUT", "/files/docs/c", "content")).ok).toBe(true);
+    });
   },
   30_000,
 );
