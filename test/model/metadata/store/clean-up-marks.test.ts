@@ -52,7 +52,7 @@ test("a list that is given again keeps the time that it had first", () => {
   expect(table.knownListMadeMs(runOf(2))).toBeUndefined();
 });
 
-test("the mark of a blob that a refused list has named counts anew", () => {
+test("a refused list restarts the waiting time of a blob that it names", () => {
   mark(runOf(1), [A, B]);
   table.lapseMarks([A]);
   expect(table.marksOf(runOf(1), [A, B])).toEqual([null, 1]);
