@@ -9,7 +9,7 @@ import type { Peer, RemotePeer } from "../peer/peer.ts";
 import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo, type RemovalRecords } from "../peer/protocol.ts";
 import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
 import { disagreementsOf } from "./disagreements.ts";
-import { announcedKeys, compareKeys, type KeyComparison, type KeyContext } from "./key-comparison.ts";
+import { announcedKeys, compareKeys, type KeyComparison, OPEN_KEYS } from "./key-comparison.ts";
 import type { KnownCluster } from "./known-members.ts";
 import {
   isLive,
@@ -61,8 +61,6 @@ export interface ClusterOptions extends ClusterHooks, Services {
   >;
   /** Digests of the access keys, one for each cluster secret. The first one is announced. May change. */
   readonly accessKeys?: readonly string[];
-  /** See `openDigestsOf`. May change together with `accessKeys`. */
-  readonly openDigests?: readonly string[];
   /** Each call of `view` reads it, dozens of times for one request, so it must only read fields. */
   readonly state: () => Pick<NodeInfo, "writeable" | "incomplete" | "draining" | "free_bytes"> &
     Partial<Pick<NodeInfo, "layout" | "drained" | "shortage">>;
@@ -328,16 +326,11 @@ export class Cluster {
 
   /** Compares the access keys, and updates `needsKeys`. That is saved no later than the removal of a member. */
   private reviewKeys(): KeyComparison {
-    const { accessKeys = [], openDigests = [] } = this.options;
-    const isOpenOnPurpose = accessKeys.some((digest) => openDigests.includes(digest));
-    if (isOpenOnPurpose) this.needsKeys = false;
-    const comparison = compareKeys(accessKeys, this.membership.all(), this.keyContext);
+    const { accessKeys = [] } = this.options;
+    if (accessKeys.includes(OPEN_KEYS)) this.needsKeys = false;
+    const comparison = compareKeys(accessKeys, this.membership.all(), { needsKeys: this.needsKeys });
     if (comparison.closedBecause !== null) this.needsKeys = true;
     return comparison;
-  }
-
-  private get keyContext(): KeyContext {
-    return { openDigests: this.options.openDigests, needsKeys: this.needsKeys };
   }
 
   nodeInfo(): NodeInfo {
@@ -352,7 +345,9 @@ export class Cluster {
       least_replicas: this.leastReplicas,
       max_replication: this.announced.maxReplication,
       placement: this.placements.reported,
-      access_keys: announcedKeys(this.options.accessKeys?.[0] ?? "", this.membership.all(), this.keyContext),
+      access_keys: announcedKeys(this.options.accessKeys?.[0] ?? "", this.membership.all(), {
+        needsKeys: this.needsKeys,
+      }),
       spread: this.spread,
       removals: this.membership.removals.records,
       seeds: this.options.seeds ?? [],

@@ -1,11 +1,4 @@
-import {
-  type AccessKey,
-  ANONYMOUS,
-  digestKeys,
-  NO_KEYS,
-  opensEverything,
-  readAccessKeys,
-} from "../../core/access-key.ts";
+import { type AccessKey, ANONYMOUS, digestKeys, NO_KEYS, opensEverything } from "../../core/access-key.ts";
 import type { Member } from "./membership.ts";
 
 /**
@@ -14,11 +7,11 @@ import type { Member } from "./membership.ts";
  */
 const KEYS_ELSEWHERE = "!";
 
-/** Stands for the digest of keys that protect something, if that happens to equal one of `openDigestsOf`. */
-const COLLIDING_DIGEST = "++";
-
-/** The values of CASK_ACCESS_KEYS that open everything to everybody. */
-const OPEN_KEYS = [`${ANONYMOUS}::write`, `${ANONYMOUS}::admin`].map((text) => readAccessKeys(text));
+/**
+ * What a node announces if its keys open everything to everybody. A digest can't show that, because it is so short that
+ * keys which protect something may have the same one.
+ */
+export const OPEN_KEYS = "*";
 
 export interface KeyComparison {
   /** Why this node must not serve clients, or null. */
@@ -28,15 +21,8 @@ export interface KeyComparison {
 }
 
 export interface KeyContext {
-  /** See `openDigestsOf`. */
-  readonly openDigests?: readonly string[] | undefined;
   /** See `KnownCluster.needsKeys`. */
   readonly needsKeys?: boolean;
-}
-
-/** The digests by which a member shows that its keys protect nothing. */
-export function openDigestsOf(secrets: readonly string[]): string[] {
-  return secrets.flatMap((secret) => OPEN_KEYS.map((keys) => digestKeys(keys, secret)));
 }
 
 /**
@@ -46,9 +32,8 @@ export function openDigestsOf(secrets: readonly string[]): string[] {
 export function ownDigestsOf(keys: readonly AccessKey[], secrets: readonly string[]): string[] {
   if (keys.length === 0) return [NO_KEYS];
   const digests = secrets.map((secret) => digestKeys(keys, secret));
-  if (keys.every(opensEverything)) return digests;
-  const openDigests = openDigestsOf(secrets);
-  return digests.map((digest) => (openDigests.includes(digest) ? COLLIDING_DIGEST : digest));
+  // Members of version 0.11 announce the digest of open keys too.
+  return keys.every(opensEverything) ? [OPEN_KEYS, ...digests] : digests;
 }
 
 /**
@@ -59,11 +44,11 @@ export function ownDigestsOf(keys: readonly AccessKey[], secrets: readonly strin
 export function compareKeys(
   own: readonly string[],
   members: readonly Member[],
-  { openDigests = [], needsKeys = false }: KeyContext = {},
+  { needsKeys = false }: KeyContext = {},
 ): KeyComparison {
   const others = members.filter(({ nodeInfo }) => nodeInfo.access_keys !== "");
   if (own.includes(NO_KEYS)) {
-    const protecting = others.filter(({ nodeInfo }) => ![NO_KEYS, ...openDigests].includes(nodeInfo.access_keys));
+    const protecting = others.filter(({ nodeInfo }) => ![NO_KEYS, OPEN_KEYS].includes(nodeInfo.access_keys));
     const isClosed = needsKeys || protecting.length > 0;
     return { closedBecause: isClosed ? reasonToClose(protecting) : null, differing: [] };
   }

@@ -11,7 +11,7 @@ import { hasMoved, withoutFormerAddresses } from "../../dht/cluster/former-addre
 import { GossipMembers } from "../../dht/cluster/gossip-members.ts";
 import { Heartbeat } from "../../dht/cluster/heartbeat.ts";
 import { Join, nameOf, portOf } from "../../dht/cluster/join.ts";
-import { openDigestsOf, ownDigestsOf } from "../../dht/cluster/key-comparison.ts";
+import { ownDigestsOf } from "../../dht/cluster/key-comparison.ts";
 import type { KnownCluster, KnownMembers } from "../../dht/cluster/known-members.ts";
 import type { MembershipChange } from "../../dht/cluster/membership.ts";
 import { encodeMetadata } from "../../dht/cluster/metadata.ts";
@@ -53,17 +53,12 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       isOlderMember: (baseUrl) => isOlderMember(baseUrl, cluster.members(), gossip?.gossip.members() ?? []),
     };
     const keyDigests = digestsOf(config);
-    const openDigests = openDigestsOf(secretsOf(config));
     const placements = await Placements.load(
       config.CASK_STATE_DIR,
       config.CASK_PLACEMENT === "table",
       machine.fileSystem,
     );
-    const cluster = buildCluster(
-      dependencies,
-      { ...input, known },
-      { trust, keyDigests, openDigests, port, placements },
-    );
+    const cluster = buildCluster(dependencies, { ...input, known }, { trust, keyDigests, port, placements });
     const client = machine.makeClient({ ...dependencies, ...trust, authorities: input.authorities });
     const onRefused = (error: CaskError) => void stopAsDuplicate(dependencies, identity.uuid, error);
     const onConflict = () => writes.noteConflict();
@@ -93,7 +88,6 @@ export async function buildMembers(dependencies: Required<NodeDependencies>, inp
       renewSecrets(now: Config) {
         if (now.CASK_CLUSTER_SECRET !== undefined) nodeSecrets = secretsOf(now).map(deriveNodeSecret);
         keyDigests.splice(0, keyDigests.length, ...digestsOf(now));
-        openDigests.splice(0, openDigests.length, ...openDigestsOf(secretsOf(now)));
         gossip?.gossip.renewSecrets(secretsOf(now));
         gossip?.gossipMembers.announce();
       },
@@ -134,8 +128,6 @@ interface ClusterDependencies {
   readonly trust: PeerTrust;
   /** Updated in place. */
   readonly keyDigests: readonly string[];
-  /** Updated in place. */
-  readonly openDigests: readonly string[];
   readonly port: GossipPort | null;
   readonly placements: Placements;
 }
@@ -143,7 +135,7 @@ interface ClusterDependencies {
 function buildCluster(
   dependencies: Required<NodeDependencies>,
   { replicas, knownMembers, known, metrics, authorities, hasData }: MembersInput,
-  { trust, keyDigests, openDigests, port, placements }: ClusterDependencies,
+  { trust, keyDigests, port, placements }: ClusterDependencies,
 ): Cluster {
   const { config, clock, random, log } = dependencies;
   const { identity, writes, localPeer } = replicas;
@@ -167,7 +159,6 @@ function buildCluster(
       moved_ms: known.movedMs,
     },
     accessKeys: keyDigests,
-    openDigests,
     state: () => ({
       writeable: writes.isWriteable,
       incomplete: identity.incomplete,

@@ -3,6 +3,7 @@ import { NO_KEYS } from "../../../src/core/access-key.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { Cluster } from "../../../src/dht/cluster/cluster.ts";
 import { clusterView } from "../../../src/dht/cluster/cluster-view.ts";
+import { OPEN_KEYS } from "../../../src/dht/cluster/key-comparison.ts";
 import { ALL_NODES } from "../../../src/dht/peer/protocol.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -146,7 +147,7 @@ describe("the view of a cluster", () => {
     expect(restarted.keyComparison.closedBecause).toContain("has no access keys");
     expect(restarted.nodeInfo().access_keys).toBe("!");
 
-    const opened = setUp({ accessKeys: ["open"], openDigests: ["open"], known });
+    const opened = setUp({ accessKeys: [OPEN_KEYS], known });
     await opened.cluster.start();
     expect(opened.cluster.keyComparison.closedBecause).toBeNull();
     expect(opened.save.mock.lastCall[0]).not.toHaveProperty("needsKeys");

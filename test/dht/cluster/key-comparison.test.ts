@@ -1,5 +1,5 @@
 import { type AccessKey, digestKeys, NO_KEYS, readAccessKeys } from "../../../src/core/access-key.ts";
-import { announcedKeys, compareKeys, openDigestsOf, ownDigestsOf } from "../../../src/dht/cluster/key-comparison.ts";
+import { announcedKeys, compareKeys, ownDigestsOf } from "../../../src/dht/cluster/key-comparison.ts";
 import type { Member, MemberState } from "../../../src/dht/cluster/membership.ts";
 import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
 
@@ -39,20 +39,15 @@ describe("a node without access keys", () => {
     { keys: "anonymous::write:@blobs", isClosed: true },
     { keys: "anonymous::write,boss:secret-of-boss:admin", isClosed: true },
   ])("beside a member with $keys is closed: $isClosed", ({ keys, isClosed }) => {
-    const other = member("other", digestKeys(readAccessKeys(keys), "old"));
-    const context = { openDigests: openDigestsOf(["new", "old"]) };
-    expect(compareKeys([NO_KEYS], [other], context).closedBecause !== null).toBe(isClosed);
-    expect(announcedKeys(NO_KEYS, [other], context) !== NO_KEYS).toBe(isClosed);
+    const [announced = ""] = ownDigestsOf(readAccessKeys(keys), ["secret"]);
+    const other = member("other", announced);
+    expect(compareKeys([NO_KEYS], [other]).closedBecause !== null).toBe(isClosed);
+    expect(announcedKeys(NO_KEYS, [other]) !== NO_KEYS).toBe(isClosed);
   });
 
   test("closes beside a member whose keys happen to have the digest of open ones", () => {
-    const openDigests = openDigestsOf(["secret"]);
-    let keys: AccessKey[] = [];
-    for (let i = 0; !openDigests.includes(digestKeys(keys, "secret")); i++) {
-      keys = readAccessKeys(`boss:password-${i}:admin`);
-    }
-    const [digest = ""] = ownDigestsOf(keys, ["secret"]);
-    expect(compareKeys([NO_KEYS], [member("a", digest)], { openDigests }).closedBecause).toContain("http://a");
+    const digest = digestKeys(readAccessKeys("anonymous::write"), "secret");
+    expect(compareKeys([NO_KEYS], [member("a", digest)]).closedBecause).toContain("http://a");
   });
 
   test("stays closed without members and without a cluster secret, and says how to open it", () => {
@@ -74,6 +69,12 @@ test("a node with keys names nodes with others or none, and stays open", () => {
     expect.stringMatching(/^http:\/\/c has different access keys/),
     expect.stringMatching(/^http:\/\/none has no access keys/),
   ]);
+});
+
+test("a node with open keys agrees with a member of 0.11 that has the same ones", () => {
+  const keys = readAccessKeys("anonymous::write");
+  const older = member("older", digestKeys(keys, "secret"));
+  expect(compareKeys(ownDigestsOf(keys, ["secret"]), [older])).toEqual({ closedBecause: null, differing: [] });
 });
 
 test("the digest depends on the secret and on each key, not on their order", () => {
