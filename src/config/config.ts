@@ -4,6 +4,7 @@ import { CaskError } from "../core/errors.ts";
 import { sizesFor } from "../core/memory/budget.ts";
 import { readEnvironment } from "./environment.ts";
 import { unsupportedLogin } from "./index-login.ts";
+import { quotedSecrets, quotedSettings } from "./kept-quotes.ts";
 import { formerLocalSecrets } from "./local-secret.ts";
 import { budgetOf } from "./memory-setting.ts";
 import { processVariables } from "./process-variables.ts";
@@ -76,6 +77,7 @@ export function loadConfig(variables: Environment, origins: Environment = {}): L
         ...unusedS3Settings((values as Partial<Values>).CASK_BACKEND, env),
         ...unknownNames(env),
         ...misreadSettings(env),
+        ...quotedSettings(env),
         ...unsupportedLogin((values as Partial<Values>).CASK_INDEX, env),
       ];
       report(
@@ -84,7 +86,7 @@ export function loadConfig(variables: Environment, origins: Environment = {}): L
       );
     },
   });
-  return { config, warnings: [...warningsFor(config, env)] };
+  return { config, warnings: [...warningsFor(config, env), ...quotedSecrets(variables)] };
 }
 
 function withOrigins(problem: string, origins: Environment): string {

@@ -490,6 +490,20 @@ test("a password file in Windows-1252 keeps its value, and gets a warning", asyn
   expect(warnings).toContainEqual(expect.stringMatching(/^CASK_BACKUP_PASSWORD .*save it as UTF-8/));
 });
 
+test.each(["CASK_DISK_BACKEND_ROOT", "CASK_STATE_DIR", "CASK_AUDIT_LOG"])(
+  "refuses a path in %s that has kept its quotes",
+  (name) => {
+    for (const value of ["'/data'", '"/data"'])
+      expect(() => loadConfig({ [name]: value })).toThrow(`${name} has quotes`);
+  },
+);
+
+test("a secret that has kept its quotes keeps its value, and gets a warning", () => {
+  const { config, warnings } = loadConfig({ CASK_BACKUP_PASSWORD: "'a long password here'" });
+  expect(config.CASK_BACKUP_PASSWORD).toBe("'a long password here'");
+  expect(warnings).toContainEqual(expect.stringMatching(/^CASK_BACKUP_PASSWORD has quotes/));
+});
+
 test("reads a certificate and its key in UTF-16", async () => {
   const folder = await folders.make();
   const { cert, key } = selfSigned();

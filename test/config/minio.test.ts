@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { rootCertificates } from "node:tls";
 import { type Environment, loadConfig } from "../../src/config/config.ts";
-import { serverSettings } from "../../src/config/minio/translation.ts";
+import { readLine, serverSettings } from "../../src/config/minio/translation.ts";
 import { MinioVariables, withSettingsInFile } from "../../src/config/minio/variables.ts";
 import { backupPasswordIn } from "../../src/config/setting-files.ts";
 import { TemporaryFolders } from "../support/processes/temporary-folder.ts";
@@ -86,6 +86,10 @@ test("has no default key, and takes those that are set", () => {
   ]);
   const file = write("env", 'MINIO_ROOT_USER=file\nexport MINIO_ROOT_PASSWORD="a-secret"');
   expect(keysOf({ MINIO_CONFIG_ENV_FILE: file })).toEqual([["file", "a-secret"]]);
+});
+
+test.each(['"/data"', "'/disk1 /disk2'"])("refuses MINIO_VOLUMES=%s, which has kept its quotes", (MINIO_VOLUMES) => {
+  expect(() => readLine([], { ...ROOT, MINIO_VOLUMES })).toThrow("MINIO_VOLUMES has quotes");
 });
 
 describe("MINIO_CONFIG_ENV_FILE", () => {

@@ -6,6 +6,7 @@ import { MIB } from "../../core/limits.ts";
 import { allInterfaces } from "../../core/system/addresses.ts";
 import { certificatesInFolder } from "../authorities.ts";
 import type { Environment, GivenSettings } from "../config.ts";
+import { isInQuotes, quotesProblem } from "../kept-quotes.ts";
 import type { SETTINGS } from "../settings.ts";
 import { START_DEFAULTS } from "../start-defaults.ts";
 import { cannotStartYet } from "../transient-refusal.ts";
@@ -170,7 +171,9 @@ function openId(minio: MinioVariables, name: string): string | undefined {
 export function readLine(args: readonly string[], env: Environment) {
   const { values: flags, positionals } = readCommandLine(args);
   const minio = new MinioVariables(env);
-  const listed = listIn(minio.get("MINIO_VOLUMES"));
+  const inVariable = minio.get("MINIO_VOLUMES");
+  if (positionals.length === 0 && isInQuotes(inVariable)) throw cannotStart(quotesProblem("MINIO_VOLUMES"));
+  const listed = listIn(inVariable);
   return { env, minio, flags, volumes: positionals.length > 0 ? positionals : listed, ...addressesOf(flags, minio) };
 }
 
