@@ -16,6 +16,10 @@ export interface PurgeAnswer {
   readonly nodes: number;
   /** Only for a key or a prefix: what it had just before the purge. */
   readonly versions?: PlaceContents;
+  /** Only for a key: this purge or an earlier one has found versions that its current one has replaced. */
+  readonly overwritten?: true;
+  /** Only for a key or a prefix: it has an unfinished multipart upload, whose parts stay. */
+  readonly unfinished_upload?: true;
   /** The place has no versions, and its bucket neither exists nor is known to have been deleted. */
   readonly no_such_bucket?: true;
   /** Only for a hash. False if it is neither banned nor stored. */

@@ -22,7 +22,9 @@ export async function encrypt(cask: Cask, terminal: Terminal, place = ""): Promi
     notedMs = clock.nowMs();
   }
   await terminal.result(last, textOf(last));
-  if (last.encrypted > 0) terminal.note('the former data is still on disk: "cask purge" erases it');
+  if (last.encrypted > 0) {
+    terminal.note('the former data is still on disk. "cask purge" erases it, together with the deleted objects there');
+  }
   if (last.old_versions > 0) terminal.note(`noncurrent versions without this key: ${last.old_versions}`);
   if (last.unfinished_uploads > 0) {
     terminal.note(

@@ -27,6 +27,9 @@ const WAIT_MAX_MS = 60_000;
 const LATER =
   'Each node finishes while it runs, but one of version 0.10 only after its upgrade. "cask status" shows what remains';
 
+const UNFINISHED_UPLOAD =
+  "NOT erased, because not finished: the parts of a multipart upload. Complete or abort it with an S3 client, and purge again";
+
 type Unerased = NonNullable<NodeStatus["unerased"]>[number];
 
 /** What the nodes have reported after a purge. */
@@ -85,9 +88,11 @@ async function purgePlace(cask: Cask, terminal: Terminal, place: Place, yes: boo
 }
 
 /** Whoever purges one key that has no past has forgotten to delete it. Under a prefix, current objects are usual. */
-function keepsWhatWasMeant(place: Place, { versions }: PurgeAnswer): boolean {
+function keepsWhatWasMeant(place: Place, { versions, overwritten, unfinished_upload }: PurgeAnswer): boolean {
   if ("blob" in place || !versions) return false;
-  return versions.noncurrent > 0 || (!isPrefix(place) && versions.current > 0 && versions.deleted === 0);
+  if (versions.noncurrent > 0 || unfinished_upload) return true;
+  const hasPast = versions.deleted > 0 || overwritten;
+  return !isPrefix(place) && versions.current > 0 && !hasPast;
 }
 
 function withoutPlaces({ node, why }: Unerased): Unerased {
@@ -130,7 +135,7 @@ async function requestPurge(cask: Cask, place: Place): Promise<PurgeAnswer> {
 
 function describeOutcome(
   place: Place,
-  { versions, banned, no_such_bucket }: PurgeAnswer,
+  { versions, banned, no_such_bucket, unfinished_upload }: PurgeAnswer,
   isFinished: boolean,
 ): string[] {
   const name = formatPlace(place);
@@ -148,8 +153,7 @@ function describeOutcome(
     versions.deleted > 0 || versions.incomplete
       ? erased(`${countOf(versions, "deleted", "deleted or overwritten version")} of ${name}`)
       : `${name} has no deleted or overwritten versions whose data is still kept${hint ? `; ${hint}` : ""}`;
-  const uploads = "any unfinished multipart upload there keeps its parts: abort it, and purge again";
-  return [outcome, ...describeKept(versions), uploads];
+  return [outcome, ...describeKept(versions), ...(unfinished_upload ? [UNFINISHED_UPLOAD] : [])];
 }
 
 function describeKept(versions: PlaceContents): string[] {

@@ -41,6 +41,32 @@ test("an object that was never deleted", async () => {
   expect(await nodes.run("purge docs/env --yes")).not.toContain("exit 1");
 });
 
+test("an object that was stored after its key was purged, but not one that a repeated purge has spared before", async () => {
+  const nodes = await start();
+  await nodes.cask.bucket("docs").put("env", "a secret");
+  await nodes.cask.bucket("docs").put("env", "no secret");
+  for (let i = 0; i < 3; i++) expect(await nodes.run("purge docs/env --yes")).not.toContain("exit 1");
+  await nodes.run("rm docs/env");
+  expect(await nodes.run("purge docs/env --yes")).not.toContain("exit 1");
+  await nodes.cask.bucket("docs").put("env", "another secret");
+  for (let i = 0; i < 2; i++) expect(await nodes.run("purge docs/env --yes")).toMatch(/not deleted.*exit 1$/s);
+});
+
+test("the parts of an unfinished multipart upload, but only of one in the place", async () => {
+  const nodes = await start();
+  const s3 = await versionedBucket(nodes, "docs");
+  const object = { Bucket: "docs", Key: "keys/env" };
+  const { UploadId } = await s3.createMultipartUpload(object);
+  await s3.uploadPart({ ...object, UploadId, PartNumber: 1, Body: "a secret" });
+  for (const place of ["docs/keys/env", "docs/keys/", "docs"]) {
+    expect(await nodes.run(`purge ${place} --yes`)).toMatch(/NOT erased, because not finished.*exit 1$/s);
+  }
+  expect(await nodes.run("purge docs/keys/en --yes")).not.toContain("exit 1");
+  await s3.abortMultipartUpload({ ...object, UploadId });
+  expect(await nodes.run("purge docs/keys/env --yes")).not.toContain("exit 1");
+  s3.destroy();
+});
+
 test("a version that versioning keeps", async () => {
   const nodes = await start();
   const s3 = await versionedBucket(nodes, "docs");

@@ -1,5 +1,5 @@
 import { CaskError } from "../../../core/errors.ts";
-import { formatPlace, parsePlace } from "../../../core/place.ts";
+import { formatPlace, isPrefix, type ObjectPlace, parsePlace } from "../../../core/place.ts";
 import { sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import type { PurgeAnswer } from "../../schemas/purge.ts";
@@ -25,14 +25,23 @@ async function purgeAll({ context }: ObjectExchange): Promise<PurgeAnswer> {
   return { nodes };
 }
 
-async function purgePlace({ context, res }: ObjectExchange, text: string): Promise<PurgeAnswer> {
-  const { placePurges, buckets } = context.objects;
+async function purgePlace(exchange: ObjectExchange, text: string): Promise<PurgeAnswer> {
+  const { context, res } = exchange;
   const place = parsePlace(text);
   const answer: PurgeAnswer = await ("blob" in place
-    ? placePurges.purgeBlob(place.blob, closeSignal(res))
-    : placePurges.purgeObjects(place));
+    ? context.objects.placePurges.purgeBlob(place.blob, closeSignal(res))
+    : purgeObjects(exchange, place));
   context.log.warn({}, `an operator purged ${formatPlace(place)}`);
-  if ("blob" in place || answer.versions?.deleted !== 0) return answer;
+  return answer;
+}
+
+async function purgeObjects({ context }: ObjectExchange, place: ObjectPlace): Promise<PurgeAnswer> {
+  const { placePurges, buckets } = context.objects;
+  const answer = await placePurges.purgeObjects(place);
+  // A key sorts before all longer ones that begin with it.
+  const [upload] = await context.multipart.list(place.bucket, { prefix: place.name, limit: 1 });
+  if (upload && (isPrefix(place) || upload.name === place.name)) return { ...answer, unfinished_upload: true };
+  if (answer.versions.deleted > 0) return answer;
   const isKnown = buckets.exists(place.bucket) || buckets.deleted.named(place.bucket).length > 0;
   return isKnown ? answer : { ...answer, no_such_bucket: true };
 }

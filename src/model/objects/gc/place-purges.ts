@@ -24,12 +24,23 @@ export class PlacePurges {
 
   /** Purges what is deleted by now in a place. Resolves with what was there, and how many nodes know it. */
   async purgeObjects(place: ObjectPlace) {
-    const { metastore, replicator } = this.options;
+    const { replicator } = this.options;
     // A prefix such as "./" is no valid key itself, but has valid keys below it.
     if (place.name !== "") checkObjectKey(isPrefix(place) ? `${place.name.slice(0, -1)}_` : place.name);
-    const versions = await replicator.read(() => metastore.table.countInPlace(place));
-    const store = () => this.record((batch) => batch.put(PURGED_PLACES, formatPlace(place), {}));
-    return { nodes: await replicator.write({ needs: "current", store }), versions };
+    const { versions, spared } = await replicator.read(() => this.inspect(place));
+    const store = () => this.record((batch) => batch.put(PURGED_PLACES, formatPlace(place), spared ? { spared } : {}));
+    const nodes = await replicator.write({ needs: "current", store });
+    return { nodes, versions, ...(spared !== undefined && { overwritten: true as const }) };
+  }
+
+  /** A repeated purge finds no overwritten version any more, so the record remembers that there was one. */
+  private inspect(place: ObjectPlace) {
+    const { table, records } = this.options.metastore;
+    const versions = table.countInPlace(place);
+    const currentId = isPrefix(place) ? undefined : table.find(place.bucket, place.name)?.id;
+    const former = records.get(PURGED_PLACES, formatPlace(place));
+    const wasSpared = former.state === "present" && former.value.spared === currentId;
+    return { versions, spared: versions.deleted > 0 || wasSpared ? currentId : undefined };
   }
 
   /**

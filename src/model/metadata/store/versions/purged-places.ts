@@ -1,5 +1,6 @@
 /** Purges of one object key or prefix: their records, and the ended rows that they cover. */
 
+import * as v from "valibot";
 import { formatPlace, isPrefix, type ObjectPlace, placesAround } from "../../../../core/place.ts";
 import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
 import { collection } from "../../collection.ts";
@@ -13,8 +14,11 @@ import { readRecord } from "../record-rows.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { raiseKnownSince, unlessFuture } from "./horizons.ts";
 
-/** The key is `formatPlace` of a key or a prefix. What had ended there when the record was written is purged. */
-export const PURGED_PLACES = collection("purged-places/", {});
+/**
+ * The key is `formatPlace` of a key or a prefix. What had ended there when the record was written is purged.
+ * `spared` is the id of a key's current version, if a purge has erased what that had overwritten.
+ */
+export const PURGED_PLACES = collection("purged-places/", { spared: v.optional(v.string()) });
 
 /** The rows that one query of a pass reads. Uploads wait for the transaction that removes them. */
 const PAGE_COUNT = 200;
