@@ -75,7 +75,7 @@ export interface ContinuousBackupStatus {
   readonly unsent_bytes: number;
   readonly unsent_blobs: number;
   readonly overdue: boolean;
-  /** Only present while events and the SQL index wait after a restore. See `BackupHold`. */
+  /** Only present while events and the SQL index wait after a restore or a change of the secret. See `BackupHold`. */
   readonly held?: true;
   /** Only present while the cluster has shrunk, its disks were rolled back, or a second writer is reported. */
   readonly shrunk?: true;

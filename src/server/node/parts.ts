@@ -14,6 +14,7 @@ import { StateFile } from "../../dht/storage/fs/state-file.ts";
 import type { OpenedBackend } from "../../dht/storage/open.ts";
 import type { MetadataStore } from "../../model/metadata/store/metadata-store.ts";
 import { BackupHold } from "../../model/objects/backup-hold.ts";
+import { BackupSecret, rootKeyOf } from "../../model/objects/backup-secret.ts";
 import { Erasure } from "../../model/objects/gc/erasure.ts";
 import { FullDisk } from "../../model/objects/gc/full-disk.ts";
 import { Orphans } from "../../model/objects/gc/orphans.ts";
@@ -23,7 +24,7 @@ import { buildBlobs } from "./blobs.ts";
 import { readAuthorities } from "./certificates.ts";
 import { buildCleanUp } from "./clean-up.ts";
 import type { NodeDependencies } from "./dependencies.ts";
-import { buildMembers } from "./members.ts";
+import { buildMembers, secretsOf } from "./members.ts";
 import { budgetCheck, giveWayToIndex } from "./memory.ts";
 import { buildObjects } from "./objects.ts";
 import { buildReplicas } from "./replicas.ts";
@@ -163,9 +164,15 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     get: blobs.get,
     removals: () => members.cluster.removalsDigest,
   });
+  const backupSecret = new BackupSecret(metastore, {
+    secrets: secretsOf(config),
+    rootKey: rootKeyOf(config),
+    isGenerated: machine.drive?.attributes.isSecretGenerated === true,
+    former: machine.drive?.attributes.formerSecrets ?? [],
+  });
   return {
     ...dependencies,
-    backupHold: new BackupHold(metastore, config),
+    backupHold: new BackupHold(metastore, config, backupSecret),
     cleanUp,
     opened,
     metrics,

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Config } from "../../config/config.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
+import { rootKeyOf } from "../../model/objects/backup-secret.ts";
 import type { Parts } from "./contexts.ts";
 import { secretsOf } from "./members.ts";
 
@@ -36,6 +37,7 @@ export function settingsRenewal(parts: Parts, onChange: () => void) {
       access.renew(now.CASK_ACCESS_KEYS);
       storedKeys.renew({ configured: now.CASK_ACCESS_KEYS, secrets: secretsOf(now) });
       backupSeals.renew(now.CASK_ACCESS_KEYS);
+      parts.backupHold.secret.renew({ secrets: secretsOf(now), rootKey: rootKeyOf(now) });
       keysWorker.wake();
       sessions.end();
       onChange();

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { cp, rename, writeFile } from "node:fs/promises";
+import { cp, readdir, rename, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -101,6 +101,48 @@ test("a server that is restored from a copy of the backup is held once, across a
   await until("the event follows", async () => eventsCount > 0);
   await trial.cask("restore", copy);
   await expectEvent(trial, "b");
+}, 120_000);
+
+test("a clone with another secret saves nothing and sends no event until an operator backs it up", async () => {
+  const folder = await folders.make();
+  const target = join(folder, "backup");
+  const { production, settings } = await startProduction(folder, target);
+  await untilSaved(production);
+  await production.stop();
+  const savedFiles = await readdir(target, { recursive: true });
+  await cp(join(folder, "production"), join(folder, "clone"), { recursive: true });
+  eventsCount = 0;
+
+  const clone = await Server.start(CASK, join(folder, "clone"), {
+    ...settings,
+    CASK_CLUSTER_SECRET: "for staging only",
+  });
+  await clone.send("PUT /docs/a", "test data");
+  await untilHeld(clone);
+  await until("a round is refused", async () => (await statusOf(clone)).stdout.includes("nothing is saved"));
+  expect((await statusOf(clone)).code).toBe(1);
+  expect(eventsCount).toBe(0);
+  expect(await readdir(target, { recursive: true })).toEqual(savedFiles);
+
+  await clone.cask("backup", target);
+  await until("the event follows", async () => eventsCount > 0);
+  await untilSaved(clone);
+}, 120_000);
+
+test("the backup and the events go on through a rotation of the cluster secret", async () => {
+  const folder = await folders.make();
+  const { production, settings } = await startProduction(folder, join(folder, "backup"));
+  await untilSaved(production);
+  await production.stop();
+  const generated = (await production.cask("secret", join(folder, "production"))).stdout.trim();
+
+  for (const old of [{ CASK_CLUSTER_SECRET_OLD: generated }, {}]) {
+    const secrets = { CASK_CLUSTER_SECRET: "the next secret", ...old };
+    const server = await Server.start(CASK, join(folder, "production"), { ...settings, ...secrets });
+    await expectEvent(server, "b");
+    await untilSaved(server);
+    await server.stop();
+  }
 }, 120_000);
 
 test("a new server sends events although its backup target is unusable", async () => {

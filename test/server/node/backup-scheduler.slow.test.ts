@@ -26,6 +26,7 @@ async function setUp(count: number) {
     const setting = readBackupSetting("/backup every=1s");
     const { replicator } = parts.objectLayer;
     const scheduler = new BackupScheduler({
+      beforeRound: async () => undefined,
       ...parts,
       setting,
       hasPassword: true,

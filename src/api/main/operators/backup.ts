@@ -51,8 +51,8 @@ export function backupRoutes(context: OperatorContext, blobs: BlobContext): Rout
     const { secret: _checked, ...given } = await operation(context, req, res);
     const noted = await noteState(context, given, req.query);
     // Not in `noteState`, because the snapshots that a server makes by itself confirm nothing.
-    if (stateIn(given).state === "saved" && context.backupHold.hasBegun())
-      await context.objects.noteBackup(() => context.backupHold.end());
+    if (stateIn(given).state === "saved" && context.backupHold.awaitsConfirmation())
+      await context.objects.noteBackup(() => context.backupHold.confirm());
     sendJson(res, 200, noted);
   });
   router.get(expressPath("backup-content"), forOperators, (req, res) => sendContent(blobs, req, res));

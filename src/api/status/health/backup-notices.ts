@@ -23,9 +23,11 @@ export function aboutBackup(status: Status): Notice[] {
 
 function aboutHold(): Notice {
   const summary =
-    "This cluster sends no events and writes no SQL index, because it was restored from the backup of another one, " +
-    "and may be a test copy.";
-  const remedy = 'If it replaces that cluster, finish the restore, and run "cask backup TARGET" once, with any target.';
+    "This cluster sends no events and writes no SQL index, because it may be a test copy: it was restored from the " +
+    "backup of another one, or its cluster secret or root password has changed.";
+  const remedy =
+    'If it is production, finish any restore, and run "cask backup TARGET" once, with any target. ' +
+    "If it is a copy, remove CASK_BACKUP together with production's webhooks and CASK_INDEX.";
   return notice("bad", "backup_held", summary, remedy);
 }
 

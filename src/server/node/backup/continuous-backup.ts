@@ -2,6 +2,7 @@ import type { EncryptedBackup } from "../../../api/schemas/backup.ts";
 import type { ContinuousBackupStatus } from "../../../api/schemas/continuous-backup.ts";
 import type { MainPortContexts } from "../../../api/serving/context.ts";
 import { Worker } from "../../../core/async/worker.ts";
+import { CaskError } from "../../../core/errors.ts";
 import type { ClusterView } from "../../../dht/cluster/cluster-view.ts";
 import type { MetadataStore } from "../../../model/metadata/store/metadata-store.ts";
 import type { NodeParts } from "../parts.ts";
@@ -12,6 +13,10 @@ import { BackupScheduler } from "./scheduler.ts";
 
 /** A round begins at most this late. */
 const STEP_MAX_MS = 1_000;
+
+const OTHER_SECRET =
+  "nothing is saved, because the cluster secret or the root password has changed, so this may be a clone of " +
+  'production\'s drives. If it is production, run "cask backup TARGET" once';
 
 export interface ContinuousBackup {
   status(): ContinuousBackupStatus | null;
@@ -46,6 +51,12 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
     return backupSourceHandler(contexts(), token);
   };
   const hasPassword = config.CASK_BACKUP_PASSWORD !== undefined;
+  const { secret } = parts.backupHold;
+  // A backup matters most while a disk is full, so it goes on if the secret can't be recorded. The next step tries again.
+  const recordSecret = () =>
+    objectLayer.objects
+      .noteBackup(() => secret.record())
+      .catch((error: unknown) => log.debug({ err: error }, "could not record the secret of the backup"));
   const scheduler = new BackupScheduler({
     setting,
     hasPassword,
@@ -59,6 +70,10 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
       random,
       log,
     }),
+    async beforeRound() {
+      if (secret.differs()) throw new CaskError("PRECONDITION_FAILED", OTHER_SECRET);
+      if (secret.isMissing()) await recordSecret();
+    },
     metastore,
     replicator: objectLayer.replicator,
     view: () => members.cluster.view(),
@@ -68,7 +83,11 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
   const worker = new Worker({
     name: "backup",
     intervalMs: Math.min(setting.everyMs / 4, STEP_MAX_MS),
-    step: () => scheduler.step().then(() => "idle"),
+    async step() {
+      if (secret.needsUpdate()) await recordSecret();
+      await scheduler.step();
+      return "idle";
+    },
     clock,
     random,
     log,

@@ -34,6 +34,8 @@ export interface SchedulerOptions extends Omit<MetadataServices, "random"> {
   /** This node's address, for the status. */
   readonly url: string;
   readonly runner: Runner;
+  /** Called only once this node has the newest metadata. If it rejects, the round fails before it reaches the target. */
+  readonly beforeRound: () => Promise<void>;
 }
 
 /**
@@ -153,6 +155,8 @@ export class BackupScheduler {
     if (!before) return;
     this.nextRoundMs = clock.nowMs() + setting.everyMs;
     try {
+      await this.options.beforeRound();
+      if (!this.own) return; // stopped meanwhile
       const result = await runner.round(before.isNewTarget, before.pruning);
       const { savedUntilMs, blobsSavedUntilMs, snapshotMs, problem, hasLoss, pruning } = result;
       this.pauseIntervalsCount = 1;

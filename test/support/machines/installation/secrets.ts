@@ -21,6 +21,8 @@ export async function changeRootPassword(installation: Installation): Promise<vo
   else {
     await installation.stopAll();
     await installation.startAll();
+    const section = installation.section("docs/backup.md#Recover from the loss of all disks");
+    await installation.first.type(withSettings(section.command("cask backup")));
   }
   installation.ledger.removedKeys.push(former);
 }
