@@ -81,14 +81,16 @@ describe("on a new cluster", () => {
     expect(await keyNames()).toEqual([]);
   });
 
-  test("a node that reports no removals gets keys only while it has no objects", async () => {
+  test("a node that reports no removals gets no missing key even if it has no objects, and the restore fails", async () => {
     const { site, backup, keyNames } = await loseCluster();
     await site.ask(site.first, async ({ storedKeys }) => {
       jest.spyOn(storedKeys, "removals").mockResolvedValue(undefined as never);
     });
-    await backup.restore({ keys: true });
-    await site.ask(site.first, ({ storedKeys }) => storedKeys.remove("shop"));
-    await backup.restore({ keys: true });
-    expect(await keyNames()).toEqual(["analyst", "reader"]);
+    const problems: string[] = [];
+    await backup.restore({ keys: true, onProblem: (text) => void problems.push(text) });
+    expect(problems).toContainEqual(expect.stringMatching(/the access key shop.*until you upgrade it/));
+    expect(await keyNames()).toEqual([]);
+    await backup.restore({ rollbackAccess: true });
+    expect(await keyNames()).toEqual(["analyst", "reader", "shop"]);
   });
 });

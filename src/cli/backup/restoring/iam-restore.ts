@@ -17,7 +17,7 @@ import type { SavedAccess } from "./saved-access.ts";
 
 export interface IamStates {
   readonly saved: SavedAccess;
-  readonly cluster: Pick<CurrentSettings, "keys" | "policies" | "hasObjects">;
+  readonly cluster: Pick<CurrentSettings, "keys" | "policies">;
   readonly limit: AccessLimit | undefined;
   /** Whether the cluster has all changes of the state. It has then removed each key and policy that it lacks. */
   readonly hasState: () => Promise<boolean>;
@@ -26,6 +26,7 @@ export interface IamStates {
 }
 
 const REMOVED = "it was removed later";
+const UNKNOWN = "the node can't tell whether it was removed later until you upgrade it";
 
 export class IamRestore {
   private readonly run: RestoreRun;
@@ -99,12 +100,11 @@ export class IamRestore {
   }
 
   private async whyNoneReturns(): Promise<string | undefined> {
-    const { cluster, hasState, isReplaced } = this.states;
+    const { hasState, isReplaced } = this.states;
     if (await hasState()) return REMOVED;
     if (await isReplaced()) return "this cluster has continued the backup without it";
-    // Objects are restored last, so a recovery without any is still under way.
-    if (!this.removals && cluster.hasObjects) return "the node is too old to tell whether it was removed later";
-    return undefined;
+    // Even a cluster without data may have been in use, and have removed it.
+    return this.removals ? undefined : UNKNOWN;
   }
 
   /** A revocation from before the saved key was valid concerns a former key of its name. */
@@ -114,7 +114,9 @@ export class IamRestore {
   }
 
   private noteRemoved(what: string, reason: string): void {
-    this.run.note(`left out ${what}, because ${reason}; ${ROLLBACK_OPTION} restores it`);
+    const text = `left out ${what}, because ${reason}; ${ROLLBACK_OPTION} restores it`;
+    if (reason === UNKNOWN && this.run.options.keys) this.run.addProblem(text);
+    else this.run.note(text);
   }
 
   private noteAdded(what: string, remedy: string): void {
