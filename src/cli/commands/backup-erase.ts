@@ -1,3 +1,4 @@
+import type { Cask } from "../../client/cask-on-node.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
@@ -11,12 +12,15 @@ import type { Terminal } from "./terminal.ts";
 interface EraseCommandOptions extends OpenOptions {
   readonly place: string;
   readonly yes?: boolean;
+  readonly deletedOrNot?: boolean;
+  readonly cluster: () => Cask;
 }
 
 export async function runErase(terminal: Terminal, from: string, options: EraseCommandOptions): Promise<void> {
   const place = options.yes ? parseUnaskedPlace(options.place) : parsePlace(options.place);
   const target = openTarget(from, options);
-  const common = { target, place, clock: new SystemClock(), ...notesTo(terminal) };
+  const { cluster, deletedOrNot } = options;
+  const common = { target, place, cluster, deletedOrNot, clock: new SystemClock(), ...notesTo(terminal) };
   if (!options.yes) {
     const plan = await untilInterrupted((signal) => planErasure({ ...common, signal }));
     noteCaveats(terminal, plan);
@@ -29,7 +33,8 @@ export async function runErase(terminal: Terminal, from: string, options: EraseC
     };
     const result = await eraseFromBackup({ ...common, signal, onPlan });
     await terminal.result({ place: formatPlace(place), ...result }, describeResult(place, result));
-    if (result.rewritten > 0) terminal.note("if the cluster still has any of it, the next backup saves that again");
+    if (deletedOrNot && result.rewritten > 0)
+      terminal.note("if the cluster still has any of it, the next backup saves that again");
     if (result.problems > 0 || result.shared_with.length > 0) process.exitCode = 1;
   });
 }
@@ -57,7 +62,7 @@ function describeCounts(place: Place, scope: Scope): string {
 
 function describeScope(place: Place): string {
   if ("blob" in place) return `the blob ${place.blob}`;
-  return `every version ${isPrefix(place) ? "under" : "of"} ${formatPlace(place)}, deleted or not,`;
+  return `every version ${isPrefix(place) ? "under" : "of"} ${formatPlace(place)}`;
 }
 
 function describeResult(place: Place, result: EraseResult): string[] {

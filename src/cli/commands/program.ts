@@ -334,9 +334,15 @@ function addBackup(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .command("erase <target> <place>")
     .description("remove a blob hash, <bucket>/<key> or <bucket>/<prefix>/ from all saved states, after a confirmation")
     .option(...ENDPOINT_OPTION)
+    .option("--deleted-or-not", "also erase what the cluster still has, or may have, with all its saved history")
     .option("-y, --yes", "do not ask")
     .action(async (target, place, options) =>
-      (await import("./backup-erase.ts")).runErase(terminal(), target, { ...options, ...sharedWith("erase"), place }),
+      (await import("./backup-erase.ts")).runErase(terminal(), target, {
+        ...options,
+        ...sharedWith("erase"),
+        place,
+        cluster: admin,
+      }),
     );
   backup
     .command("password <target>")

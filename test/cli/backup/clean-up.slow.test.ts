@@ -212,7 +212,10 @@ describe("a blob that only a blob list has", () => {
   test("is erased from an old list", async () => {
     for (let day = 0; day < 5; day++) await snapshotAndPrune(2);
     const options = { target, clock: site.clock, onNote: jest.fn(), onProblem: jest.fn() };
-    expect(await eraseFromBackup({ ...options, place: { blob: brief } })).toMatchObject({ rewritten: 1, contents: 1 });
+    expect(await eraseFromBackup({ ...options, cluster: () => runner.cask, place: { blob: brief } })).toMatchObject({
+      rewritten: 1,
+      contents: 1,
+    });
     expect(holds(target, "brief")).toBe(false);
     expect(holds(target, hexOf(brief))).toBe(false);
     await assertIntact(target);

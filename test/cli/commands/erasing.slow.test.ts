@@ -1,4 +1,5 @@
 /** What `cask rm`, `cask purge` and `cask backup erase` ask, say and refuse. */
+import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { program } from "../../../src/cli/commands/program.ts";
 import { Terminal } from "../../../src/cli/commands/terminal.ts";
@@ -48,8 +49,39 @@ async function put(place: string, body: string): Promise<void> {
 test("cask backup erase --yes refuses a place whose object key is empty, and erases a bucket by its bare name", async () => {
   await put("docs/a", "a");
   await cask("backup", target);
+  await cask("rm", "docs/a");
   await expect(cask("backup", "erase", target, "docs/", "--yes")).rejects.toThrow("nothing was erased");
   expect(await cask("backup", "erase", target, "docs", "--yes")).toContain("that was 1 version of 1 key");
+});
+
+test("cask backup erase changes nothing while the cluster has an object or the blob of the place", async () => {
+  await put("docs/env", "a secret");
+  await put("docs/page", "a page");
+  const { key } = (await (await fetch(url, { method: "POST", headers, body: "in use" })).json()) as { key: string };
+  await cask("backup", target);
+  await cask("rm", "docs/env");
+  const savedFiles = await readdir(target, { recursive: true });
+
+  await expect(cask("backup", "erase", target, "docs", "--yes")).rejects.toThrow("the cluster still has docs/page");
+  await expect(cask("backup", "erase", target, "docs/")).rejects.toThrow("the cluster still has docs/page");
+  await expect(cask("backup", "erase", target, key, "--yes")).rejects.toThrow(`the cluster still has ${key}`);
+  expect(await readdir(target, { recursive: true })).toEqual(savedFiles);
+
+  expect(await cask("backup", "erase", target, "docs/env", "--yes")).toContain("removed docs/env");
+  expect(await cask("backup", "erase", target, "docs", "--yes", "--deleted-or-not")).toContain("removed docs/");
+});
+
+test("cask backup erase needs the cluster that has saved the place, unless its newest state shows the deletion", async () => {
+  await put("docs/env", "a secret");
+  await put("docs/page", "a page");
+  await cask("backup", target);
+  await cask("rm", "docs/env");
+  await cask("backup", target);
+  await startCluster();
+  await expect(cask("backup", "erase", target, "docs/page", "--yes")).rejects.toThrow("is of another cluster");
+  await nodes.pop()?.stop();
+  await expect(cask("backup", "erase", target, "docs/page", "--yes")).rejects.toThrow("the cluster can't be asked");
+  expect(await cask("backup", "erase", target, "docs/env", "--yes")).toContain("removed docs/env");
 });
 
 test("no command takes 40 hexadecimal digits without sha1: for a hash", async () => {
@@ -99,15 +131,16 @@ test("cask backup erase has the counts of all clusters in its question and its r
 
   const counts = "4 versions of 3 keys, with 3 in the newest states of the target's 2 clusters";
   const confirm = jest.spyOn(Terminal.prototype, "confirm").mockResolvedValueOnce(false).mockResolvedValueOnce(true);
-  await expect(cask("backup", "erase", target, "docs/")).rejects.toThrow("nothing was erased");
+  await expect(cask("backup", "erase", target, "docs/", "--deleted-or-not")).rejects.toThrow("nothing was erased");
   expect(confirm).toHaveBeenCalledWith(expect.stringContaining(counts));
-  expect(await cask("backup", "erase", target, "docs/")).toContain(counts);
+  expect(await cask("backup", "erase", target, "docs/", "--deleted-or-not")).toContain(counts);
 });
 
 test("cask backup erase names a key with the same bytes beforehand, and exits with 1", async () => {
   await put("docs/env", "a secret");
   await put("docs/copy", "a secret");
   await cask("backup", target);
+  await cask("rm", "docs/env");
   const said = await cask("backup", "erase", target, "docs/env", "--yes");
   expect(said).toMatch(/^the same bytes will stay in the backup for\n {2}docs\/copy\nremoved docs\/env/);
   expect(said).toMatch(/exit 1$/);

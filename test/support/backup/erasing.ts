@@ -65,7 +65,16 @@ export class BackedUpSite {
     this.problems = [];
     const onProblem = (problem: string) => void this.problems.push(problem);
     const clock = this.site.machineClock;
-    return eraseFromBackup({ target, place: parsePlace(place), clock, onNote: () => undefined, onProblem });
+    const cluster = () => this.site.cask;
+    return eraseFromBackup({
+      cluster,
+      deletedOrNot: true,
+      target,
+      place: parsePlace(place),
+      clock,
+      onNote: () => undefined,
+      onProblem,
+    });
   }
 
   /** Returns the problems that `cask backup check` finds. */

@@ -1,6 +1,5 @@
-/** `cask backup erase`: removes a blob, an object key or a prefix from all saved states. It needs no cluster. */
+/** `cask backup erase`: removes a blob, an object key or a prefix from all saved states. */
 
-import type { Clock } from "../../../core/async/clock.ts";
 import { forEachOf } from "../../../core/async/concurrently.ts";
 import { CaskError } from "../../../core/errors.ts";
 import { markErasure } from "../erasure-marks.ts";
@@ -10,6 +9,7 @@ import { unreferencedContents } from "../pruning/keep.ts";
 import { FORMAT, listSnapshots } from "../snapshot.ts";
 import { isErased } from "./erased-lines.ts";
 import { eraseFormerVersions } from "./former-versions.ts";
+import { assertDeleted, type LiveObjectsOptions } from "./live-objects.ts";
 import { stopOldRelease } from "./old-release.ts";
 import type { Scope } from "./scope.ts";
 import { type AffectedFile, Survey, type SurveyOptions } from "./survey.ts";
@@ -24,8 +24,9 @@ export interface ErasePlan extends Scope {
   readonly stopsOldRelease: boolean;
 }
 
-export interface EraseOptions extends SurveyOptions {
-  readonly clock: Clock;
+export interface EraseOptions extends SurveyOptions, LiveObjectsOptions {
+  /** Also erases what the cluster may still have. */
+  readonly deletedOrNot?: boolean | undefined;
   readonly onNote: (text: string) => void;
   /** Called for whatever may still hold bytes of the place, such as a version with an object lock. */
   readonly onProblem: (problem: string) => void;
@@ -46,7 +47,13 @@ export interface EraseResult extends Omit<ErasePlan, "stopsOldRelease"> {
 /** Changes nothing, and keeps no backup out. It leaves no lock, because an operator may take long to decide. */
 export async function planErasure(options: EraseOptions): Promise<ErasePlan> {
   await assertHasSnapshots(options);
-  return Lock.holdWhenFree(options.target, "backup", options, async () => planOf(await Survey.of(options)));
+  return Lock.holdWhenFree(options.target, "backup", options, async () => planOf(await permittedSurvey(options)));
+}
+
+async function permittedSurvey(options: EraseOptions): Promise<Survey> {
+  const survey = await Survey.of(options);
+  if (!options.deletedOrNot) await assertDeleted(survey, options);
+  return survey;
 }
 
 async function planOf(survey: Survey): Promise<ErasePlan> {
@@ -70,7 +77,7 @@ export async function eraseFromBackup(options: EraseOptions): Promise<EraseResul
 
 async function erase(options: EraseOptions, lock: Lock): Promise<EraseResult> {
   const { target } = options;
-  const survey = await Survey.of(options);
+  const survey = await permittedSurvey(options);
   const { affected } = survey;
   const plan = await planOf(survey);
   options.onPlan?.(plan);

@@ -44,7 +44,7 @@ function hashOf(text: string): Key {
   return keyOfBytes(Buffer.from(text));
 }
 
-/** Counts the versions of a place that the newest states of the target's clusters have. */
+/** Counts the versions of a place that the newest states of the target's clusters have, and names those clusters. */
 export async function countInNewestStates(
   { catalog, changes, blobLists }: IndexFiles,
   {
@@ -52,19 +52,22 @@ export async function countInNewestStates(
     place,
     signal,
   }: { readonly target: Target; readonly place: Place; readonly signal?: AbortSignal | undefined },
-): Promise<number> {
+): Promise<{ readonly count: number; readonly holders: readonly string[] }> {
   const candidates = catalog
     .filter(hasGeneratedName)
     .map((entry) => ({ ...entry, changes: changes.get(entry.name) ?? [], laterLists: [] }));
   const newestByCluster = new Map(candidates.map((entry) => [entry.cluster, entry]));
   const found = new DistinctVersions();
+  const holders = new Set<string>();
   for (const entry of newestByCluster.values()) {
     const chain = await newestIntactChain(target, changesFor(entry, candidates));
     const { blobs } = await readBlobLists(target, "blob" in place ? listsAfter(entry, blobLists) : []);
     for await (const line of readState(target, { snapshot: entry.name, chain, blobs })) {
       signal?.throwIfAborted();
-      if (isErased(line, place)) found.add(line);
+      if (!isErased(line, place)) continue;
+      found.add(line);
+      if (line.kind === "blob" || hasData(line)) holders.add(entry.cluster);
     }
   }
-  return found.versions.count;
+  return { count: found.versions.count, holders: [...holders] };
 }

@@ -12,7 +12,7 @@ import { DamagedFile, readLines } from "../line-file.ts";
 import { hasData, hashesIn, isMultipart, type Line, sizeOf } from "../lines.ts";
 import { findIndexFiles } from "../pruning/index-files.ts";
 import { FORMAT, type Header, snapshotPath } from "../snapshot.ts";
-import { hasGeneratedName } from "../snapshots/catalog.ts";
+import { type CatalogEntry, hasGeneratedName } from "../snapshots/catalog.ts";
 import type { Target } from "../targets/target.ts";
 import { ErasedTotals, isErased } from "./erased-lines.ts";
 import { mustStopOldRelease } from "./old-release.ts";
@@ -42,6 +42,9 @@ export class Survey {
   /** The contents that lines of the place name. */
   readonly erased = new KeyTable();
   scope: Scope = { keys: 0, saved_versions: 0, in_newest_state: 0, clusters: 0 };
+  catalog: readonly CatalogEntry[] = [];
+  /** The clusters whose newest state has a version or the blob of the place. */
+  holders: readonly string[] = [];
   /** See `mustStopOldRelease`. It is false if no file is affected. */
   stopsOldRelease = false;
   /** Further hashes of the place's bytes. A blob and an object with the same bytes are stored under different ones. */
@@ -75,10 +78,13 @@ export class Survey {
       const formatOf = (name: string) => survey.formatsByPath.get(snapshotPath(name)) ?? 0;
       survey.stopsOldRelease = survey.affectedByPath.size > 0 && mustStopOldRelease(catalog, formatOf);
       const { keys, versions } = survey.found;
+      const newest = versions.count > 0 ? await countInNewestStates(files, options) : { count: 0, holders: [] };
+      survey.catalog = catalog;
+      survey.holders = newest.holders;
       survey.scope = {
         keys: keys.count,
         saved_versions: versions.count,
-        in_newest_state: versions.count > 0 ? await countInNewestStates(files, options) : 0,
+        in_newest_state: newest.count,
         clusters: new Set(catalog.filter(hasGeneratedName).map(({ cluster }) => cluster)).size,
       };
     } catch (error) {
