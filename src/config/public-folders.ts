@@ -1,7 +1,7 @@
 import { checkBucket } from "../core/bucket-name.ts";
 
 /** `read` allows only downloads. The others mean the same as for `mc anonymous set`. */
-const MODES = ["read", "download", "upload", "public"] as const;
+export const MODES = ["read", "download", "upload", "public"] as const;
 
 export interface PublicFolder {
   readonly bucket: string;

@@ -1,3 +1,4 @@
+import type { PublicFolder } from "../../config/public-folders.ts";
 import type { Key } from "../../core/key.ts";
 import type { JournalSummary } from "../../dht/blobs/upload-journal.ts";
 import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
@@ -31,6 +32,8 @@ export type BackupLine =
       readonly settings: BucketSettings;
       readonly hasSettings: boolean;
       readonly isFromMinio?: true;
+      /** Only with a policy: the entries of CASK_PUBLIC_FOLDERS that it has. */
+      readonly declaredFolders?: readonly PublicFolder[];
     }
   | { readonly file: ParsedRow }
   /** Only with `?versions`: a noncurrent version or a delete marker. */

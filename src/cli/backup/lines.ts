@@ -3,6 +3,7 @@
  * docs/internals/formats.md describes. Only this file knows that. All other code gets lines with a `kind`.
  */
 
+import type { PublicFolder } from "../../config/public-folders.ts";
 import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
 import type { BucketSettings } from "../../model/buckets/settings.ts";
 import type { SealedKey, SealedPolicy } from "../../model/iam/iam-records.ts";
@@ -26,6 +27,8 @@ export interface SavedBucket {
   readonly settings: BucketSettings;
   /** See `MinioOrigin`. */
   readonly isFromMinio?: true;
+  /** The entries of CASK_PUBLIC_FOLDERS that its policy has. Version 0.11 and older did not save them. */
+  readonly declaredFolders?: readonly PublicFolder[];
 }
 
 /** A version's position in the history of its object, and its lock. */

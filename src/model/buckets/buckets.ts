@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import type { PublicFolder } from "../../config/public-folders.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, NotYetError } from "../../core/errors.ts";
@@ -23,6 +24,7 @@ import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import type { RecordBatch } from "../metadata/store/records.ts";
 import type { EndedTotals } from "../metadata/store/versions/space.ts";
 import { isVersioned } from "../metadata/store/versions/versioning.ts";
+import { DECLARED_FOLDERS } from "./declared-folders.ts";
 import { DeletedBuckets, withRestrictionsOf } from "./deleted-buckets.ts";
 import { ImplicitBuckets } from "./implicit-buckets.ts";
 import { MinioOrigin } from "./minio-origin.ts";
@@ -134,6 +136,13 @@ export class Buckets {
 
   private bucketsWith(kind: SettingsRecord): string[] {
     return [...this.metastore.records.allKeys(kind)];
+  }
+
+  /** Returns the entries of CASK_PUBLIC_FOLDERS that the bucket's policy has. Undefined if that is unknown. */
+  declaredFolders(bucket: string): readonly PublicFolder[] | undefined {
+    const record = this.metastore.records.get(DECLARED_FOLDERS, bucket);
+    if (record.state === "unknown") return undefined;
+    return record.state === "present" ? record.value.folders : [];
   }
 
   /** Changes whenever a setting of any bucket may have changed. */

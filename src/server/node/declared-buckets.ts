@@ -1,6 +1,4 @@
 import { isDeepStrictEqual } from "node:util";
-import * as v from "valibot";
-import { withoutPublicPrefixes, withPublicPrefixes } from "../../api/s3/buckets/public-prefixes.ts";
 import type { Config } from "../../config/config.ts";
 import type { PublicFolder } from "../../config/public-folders.ts";
 import type { StepResult } from "../../core/async/worker.ts";
@@ -8,16 +6,17 @@ import { hasCode, messageOf } from "../../core/errors.ts";
 import type { Services } from "../../core/services.ts";
 import type { Cluster } from "../../dht/cluster/cluster.ts";
 import { FOUND_WITHIN_MS } from "../../dht/cluster/join.ts";
+import {
+  type ClosedFolder,
+  DECLARED_FOLDERS,
+  type DeclaredFolders,
+  declaredFoldersOf,
+} from "../../model/buckets/declared-folders.ts";
+import { withoutPublicPrefixes, withPublicPrefixes } from "../../model/buckets/public-prefixes.ts";
 import { type BucketSettings, blocksPolicies } from "../../model/buckets/settings.ts";
-import { collection, json } from "../../model/metadata/collection.ts";
 import type { Replicator } from "../../model/metadata/replication/replicator.ts";
 import type { MetadataStore } from "../../model/metadata/store/metadata-store.ts";
 import type { Objects } from "../../model/objects/objects.ts";
-
-/** The entries of CASK_PUBLIC_FOLDERS that were last applied, by bucket. A policy does not tell who has set a grant. */
-const DECLARED_FOLDERS = collection("declared-folders/", {
-  folders: json<PublicFolder[]>(v.array(v.object({ bucket: v.string(), prefix: v.string(), mode: v.string() }))),
-});
 
 const LOOK_EVERY_MS = 250;
 const RETRY_EVERY_MS = 2_000;
@@ -30,7 +29,7 @@ interface DeclaredOptions extends Services {
     Config,
     "CASK_BUCKETS" | "CASK_INITIAL_BUCKETS" | "CASK_PUBLIC_FOLDERS" | "CASK_INITIAL_PUBLIC_FOLDERS"
   >;
-  readonly cluster: Pick<Cluster, "joined" | "nodeInfo">;
+  readonly cluster: Pick<Cluster, "joined" | "nodeInfo" | "uuid">;
   readonly hasGossip: boolean;
   readonly replicator: Pick<Replicator, "provides" | "read" | "write">;
   readonly metastore: Pick<MetadataStore, "records">;
@@ -66,15 +65,17 @@ export class DeclaredBuckets {
   /** Whether clients should wait for a bucket that is missing. */
   get areAwaited(): boolean {
     const { buckets } = this.options.objects;
-    return this.ageMs < UNREADY_MAX_MS && [...this.pending].some((bucket) => !buckets.exists(bucket));
+    const isAwaited = (bucket: string) => this.pending.has(bucket) && !buckets.exists(bucket);
+    return this.ageMs < UNREADY_MAX_MS && this.declared.some(isAwaited);
   }
 
   async step(): Promise<StepResult> {
     if (!this.isDone && !this.knowsCluster) return { afterMs: LOOK_EVERY_MS };
     for (const bucket of this.pending) {
       try {
-        await this.complete(bucket);
-        await this.rememberFolders(bucket);
+        const folders = await this.options.replicator.read(() => this.nextFoldersOf(bucket));
+        await this.complete(bucket, folders.folders);
+        await this.rememberFolders(bucket, folders);
         this.pending.delete(bucket);
       } catch (error) {
         this.options.log.warn({ err: error }, `could not set up the declared bucket ${bucket}: ${messageOf(error)}`);
@@ -95,14 +96,14 @@ export class DeclaredBuckets {
     return !hasGossip || cluster.nodeInfo().has_data || this.ageMs >= FOUND_WITHIN_MS;
   }
 
-  private async complete(bucket: string): Promise<void> {
+  private async complete(bucket: string, folders: readonly PublicFolder[]): Promise<void> {
     const { replicator, objects, clock, log } = this.options;
     const [exists, settings] = await replicator.read(
       () => [objects.buckets.exists(bucket), objects.buckets.settings(bucket)] as const,
     );
     const isInitial = this.declared.includes(bucket) && objects.buckets.deleted.named(bucket).length === 0;
     if (!exists && !this.permanent.includes(bucket) && !isInitial) return;
-    const policy = this.policyChange(bucket, settings, exists);
+    const policy = this.policyChange(bucket, folders, settings, exists);
     if (exists && !policy) return;
     objects.buckets.assertIntact(bucket); // a corrupt policy looks like none, and must not be replaced
     const created = exists ? {} : { createdMs: clock.wallMs() };
@@ -116,12 +117,14 @@ export class DeclaredBuckets {
     );
   }
 
-  private policyChange(bucket: string, settings: BucketSettings, exists: boolean): Partial<BucketSettings> | null {
-    const { config, log } = this.options;
-    const declared = this.foldersOf(bucket);
-    const left = this.formerFoldersOf(bucket).filter(
-      (former) => !declared.some((each) => isDeepStrictEqual(each, former)),
-    );
+  private policyChange(
+    bucket: string,
+    declared: readonly PublicFolder[],
+    settings: BucketSettings,
+    exists: boolean,
+  ): Partial<BucketSettings> | null {
+    const { config, metastore, log } = this.options;
+    const left = declaredFoldersOf(metastore.records, bucket).folders.filter((former) => !includes(declared, former));
     const closed = left.length > 0 && settings.policy ? withoutPublicPrefixes(bucket, settings.policy, left) : null;
     const initial = exists ? [] : config.CASK_INITIAL_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
     try {
@@ -135,27 +138,38 @@ export class DeclaredBuckets {
     }
   }
 
-  private foldersOf(bucket: string): PublicFolder[] {
-    return this.options.config.CASK_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
+  /**
+   * Returns the bucket's record after this start. An entry that another start has closed stays closed unless this node
+   * has run without it, because the node may simply have kept the former setting.
+   */
+  private nextFoldersOf(bucket: string): DeclaredFolders {
+    const { config, cluster, metastore } = this.options;
+    const own = config.CASK_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
+    const former = declaredFoldersOf(metastore.records, bucket);
+    const left = former.folders.filter((folder) => !includes(own, folder)).map((folder) => ({ folder, nodes: [] }));
+    const closed = [...former.closed, ...left].flatMap(({ folder, nodes }: ClosedFolder) => {
+      if (!includes(own, folder)) return { folder, nodes: [...new Set([...nodes, cluster.uuid])] };
+      return nodes.includes(cluster.uuid) ? [] : { folder, nodes };
+    });
+    const closedFolders = closed.map(({ folder }) => folder);
+    return { folders: own.filter((folder) => !includes(closedFolders, folder)), closed };
   }
 
-  /** A corrupt record counts as none, and is written again. */
-  private formerFoldersOf(bucket: string): readonly PublicFolder[] {
-    const record = this.options.metastore.records.get(DECLARED_FOLDERS, bucket);
-    return record.state === "present" ? record.value.folders : [];
+  private async rememberFolders(bucket: string, next: DeclaredFolders): Promise<void> {
+    const { config, metastore, replicator, log } = this.options;
+    const { records } = metastore;
+    if (!isDeepStrictEqual(next, declaredFoldersOf(records, bucket)))
+      await replicator.write({ needs: "current", store: () => records.put(DECLARED_FOLDERS, bucket, next) });
+    for (const { folder } of next.closed.filter(({ folder }) => includes(config.CASK_PUBLIC_FOLDERS, folder))) {
+      log.warn(
+        {},
+        `${bucket}/${folder.prefix} stays private, because another node has closed it. Remove it from this node's ` +
+          "CASK_PUBLIC_FOLDERS. To open it again, add it to a node that has started without it",
+      );
+    }
   }
+}
 
-  private async rememberFolders(bucket: string): Promise<void> {
-    const {
-      metastore: { records },
-      replicator,
-    } = this.options;
-    const folders = this.foldersOf(bucket);
-    if (isDeepStrictEqual(folders, this.formerFoldersOf(bucket))) return;
-    const store = () =>
-      folders.length > 0
-        ? records.put(DECLARED_FOLDERS, bucket, { folders })
-        : records.delete(DECLARED_FOLDERS, bucket);
-    await replicator.write({ needs: "current", store });
-  }
+function includes(folders: readonly PublicFolder[], folder: PublicFolder): boolean {
+  return folders.some((each) => isDeepStrictEqual(each, folder));
 }

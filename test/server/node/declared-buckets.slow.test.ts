@@ -1,9 +1,16 @@
+import { cp, readdir } from "node:fs/promises";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { backUp } from "../../../src/cli/backup/back-up.ts";
+import { restore } from "../../../src/cli/backup/restore.ts";
+import { Cask } from "../../../src/client/cask-on-node.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { FOUND_WITHIN_MS } from "../../../src/dht/cluster/join.ts";
+import { Buckets } from "../../../src/model/buckets/buckets.ts";
 import { DeclaredBuckets } from "../../../src/server/node/declared-buckets.ts";
 import { startNode } from "../../../src/server/node/start-node.ts";
 import { allow, forEverybody } from "../../support/access/policies.ts";
+import { MemoryTarget } from "../../support/backup/memory-target.ts";
 import { spyLog, stub } from "../../support/fakes/stub.ts";
 import { startNodes } from "../../support/processes/local-nodes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
@@ -66,6 +73,91 @@ test("a folder that leaves the setting is taken out of statements that a client 
     await node.stop();
     node = await start(folder, {});
     expect(await node.statusesOf(...paths)).toEqual([403, 403, 200, 200]);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("a node that has kept the former setting does not reopen a folder, unlike one that gets it anew", async () => {
+  const [first, second] = [await folders.make(), await folders.make()];
+  const open = { CASK_PUBLIC_FOLDERS: "site/img" };
+  let node = await start(first, open);
+  try {
+    await node.send("PUT", "/site/img/a");
+    await node.stop();
+    node = await start(first, {});
+    await node.stop();
+    // With the same metadata and another UUID, it stands for another member.
+    for (const name of await readdir(first)) {
+      if (name.startsWith("files.sqlite")) await cp(join(first, name), join(second, name));
+    }
+    node = await start(second, open);
+    expect((await node.send("GET", "/site?prefix=img/")).body).toContain("img/a");
+    expect((await node.send("GET", "/site?policy")).status).toBe(404);
+    await node.stop();
+    node = await start(first, open);
+    expect(await node.statusesOf("/site/img/a")).toEqual([200]);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("a restore leaves a declared folder open only while the cluster declares it", async () => {
+  const target = new MemoryTarget();
+  const open = { CASK_PUBLIC_FOLDERS: "site/img:download" };
+  const paths = ["/site/img/a", "/site?prefix=img/"];
+  const optionsFor = ({ url }: { url: string }) => {
+    return { cask: new Cask(url, { token: "a-secret" }), target, bytesPerSecond: 1e12, onProblem: jest.fn() };
+  };
+  let node = await start(await folders.make(), open);
+  try {
+    await node.send("PUT", "/site/img/a", "a");
+    await backUp(optionsFor(node));
+    await node.stop();
+
+    node = await start(await folders.make(), {});
+    for (const rollbackAccess of [false, true]) {
+      expect(await restore({ ...optionsFor(node), rollbackAccess })).toMatchObject({ problems: 0 });
+      expect(await node.statusesOf(...paths)).toEqual([403, 403]);
+    }
+    expect((await node.send("GET", "/site/img/a")).status).toBe(200);
+    await node.stop();
+
+    const folder = await folders.make();
+    node = await start(folder, open);
+    await restore({ ...optionsFor(node), replace: true });
+    expect(await node.statusesOf(...paths)).toEqual([200, 200]);
+    await node.stop();
+    node = await start(folder, {});
+    expect(await node.statusesOf(...paths)).toEqual([403, 403]);
+  } finally {
+    await node.stop();
+  }
+});
+
+test("a snapshot that names no declared folders brings back only the grants of clients, unless access is rolled back", async () => {
+  const target = new MemoryTarget();
+  const paths = ["/site/declared/a", "/site/own/a"];
+  const optionsFor = ({ url }: { url: string }) => {
+    return { cask: new Cask(url, { token: "a-secret" }), target, bytesPerSecond: 1e12, onProblem: jest.fn() };
+  };
+  const folder = await folders.make();
+  let node = await start(folder, { CASK_BUCKETS: "site" });
+  try {
+    for (const path of paths) await node.send("PUT", path, "a");
+    await node.send("PUT", "/site?policy", forEverybody(allow("GetObject", "site/own/*")));
+    await node.stop();
+    node = await start(folder, { CASK_PUBLIC_FOLDERS: "site/declared" });
+    const asInOldRelease = jest.spyOn(Buckets.prototype, "declaredFolders").mockReturnValue(undefined);
+    await backUp(optionsFor(node));
+    asInOldRelease.mockRestore();
+    await node.stop();
+
+    node = await start(await folders.make(), {});
+    await restore(optionsFor(node));
+    expect(await node.statusesOf(...paths)).toEqual([403, 200]);
+    await restore({ ...optionsFor(node), rollbackAccess: true });
+    expect(await node.statusesOf(...paths)).toEqual([200, 200]);
   } finally {
     await node.stop();
   }

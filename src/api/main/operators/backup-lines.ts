@@ -96,7 +96,15 @@ function longSettings(bucket: string, digest: string, read: () => BackupLine): L
 async function prepareBucketLines({ objects: { buckets }, clock }: OperatorContext): Promise<() => PreparedLine[]> {
   const read = (bucket: string): BackupLine => {
     const origin = buckets.minioOrigin.isSet && ({ isFromMinio: true } as const);
-    return { bucket, settings: buckets.settings(bucket), hasSettings: buckets.hasSettings(bucket), ...origin };
+    const settings = buckets.settings(bucket);
+    const declaredFolders = settings.policy === null ? undefined : buckets.declaredFolders(bucket);
+    return {
+      bucket,
+      settings,
+      hasSettings: buckets.hasSettings(bucket),
+      ...origin,
+      ...(declaredFolders && { declaredFolders }),
+    };
   };
   const lineOf = (bucket: string) => keptOrLong(bucket, () => read(bucket));
   const prepared = new Map<string, PreparedLine>();

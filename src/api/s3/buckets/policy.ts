@@ -1,3 +1,4 @@
+import { withPublicPrefixes } from "../../../model/buckets/public-prefixes.ts";
 import { type BucketSettings, ignoresPublicAcls } from "../../../model/buckets/settings.ts";
 import type { StoredPolicy } from "../../../model/iam/policy/bucket-policy.ts";
 import { POLICY_MAX_BYTES } from "../../../model/iam/policy/document.ts";
@@ -5,7 +6,6 @@ import { policyChange, shownPolicy } from "../../serving/rules/bucket-access.ts"
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import { bodyText, changeSettings, currentSettings, mustExist } from "./buckets.ts";
-import { withPublicPrefixes } from "./public-prefixes.ts";
 
 export const putPolicy: Answer = async (exchange) => {
   const former = await currentSettings(exchange);

@@ -1,6 +1,7 @@
 /** Restores the settings of buckets, and says where a bucket ends up with other ones than the state has. */
 
 import { hasCode, messageOf } from "../../../core/errors.ts";
+import { guessPublicPrefixes, hasPublicPrefix, withoutPublicPrefixes } from "../../../model/buckets/public-prefixes.ts";
 import { accessSettingsOf, haveSameAccess, strictest } from "../../../model/buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS, isPublicBucket } from "../../../model/buckets/settings.ts";
 import type { SavedBucket } from "../lines.ts";
@@ -32,7 +33,7 @@ export class BucketRestore {
   async restore(line: SavedBucket, { isPartial = false } = {}): Promise<void> {
     const { cluster, guard, limit } = this.states;
     const { bucket } = line;
-    const saved = { ...DEFAULTS, ...line.settings };
+    const saved = this.withoutDeclaredFolders(line);
     if (line.isFromMinio && !cluster.isFromMinio) await this.restoreOrigin();
     // If the two states can't be combined, the objects must keep the restrictions of each.
     let binding = limit ? [saved, limit.settingsOf(bucket)] : [saved];
@@ -64,6 +65,27 @@ export class BucketRestore {
       await this.store(bucket, { ...present, ...strictest(bucket, present, DEFAULTS) });
       run.note(`the bucket ${bucket} is not in the snapshot, and ${run.isDry ? "would become" : "becomes"} private`);
     }
+  }
+
+  /**
+   * Returns the saved settings without the grants that CASK_PUBLIC_FOLDERS had added, because no start would ever close
+   * them. Those that the cluster's bucket has stay: its own setting has opened them, or an operator has.
+   */
+  private withoutDeclaredFolders({ bucket, settings, declaredFolders }: SavedBucket): BucketSettings {
+    const { run } = this;
+    const saved = { ...DEFAULTS, ...settings };
+    const isGuess = declaredFolders === undefined;
+    if (saved.policy === null || (isGuess && run.options.rollbackAccess)) return saved;
+    const { policy: present } = this.states.cluster.get(bucket);
+    const declared = declaredFolders ?? guessPublicPrefixes(bucket, saved.policy);
+    const lacked = declared.filter((folder) => !hasPublicPrefix(present, folder));
+    if (lacked.length === 0) return saved;
+    const names = lacked.map(({ prefix }) => `${bucket}/${prefix}`).join(", ");
+    const reason = isGuess
+      ? `CASK_PUBLIC_FOLDERS may have added it; that setting or ${ROLLBACK_OPTION} brings it back`
+      : "CASK_PUBLIC_FOLDERS had added it; a start with that setting brings it back";
+    run.note(`left out the public access to ${names}, because ${reason}`);
+    return { ...saved, ...withoutPublicPrefixes(bucket, saved.policy, lacked) };
   }
 
   /** Returns the settings to store, or null. Throws BAD_REQUEST if two bucket policies can't be combined. */

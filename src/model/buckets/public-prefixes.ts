@@ -1,8 +1,8 @@
 import * as v from "valibot";
-import type { PublicFolder } from "../../../config/public-folders.ts";
-import type { BucketSettings } from "../../../model/buckets/settings.ts";
-import { settingsOfPolicy } from "../../../model/iam/policy/bucket-policy.ts";
-import { isCovered, listed, type StatementJson, statementsIn } from "../../../model/iam/policy/statement-json.ts";
+import { MODES, type PublicFolder } from "../../config/public-folders.ts";
+import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
+import { isCovered, listed, type StatementJson, statementsIn } from "../iam/policy/statement-json.ts";
+import type { BucketSettings } from "./settings.ts";
 
 const EMPTY_POLICY = '{"Version":"2012-10-17"}';
 const LOCATION = "s3:GetBucketLocation";
@@ -26,6 +26,11 @@ export function withPublicPrefixes(
   return settingsOfPolicy(JSON.stringify({ ...document, Statement: statements }), bucket);
 }
 
+export function hasPublicPrefix(policy: string | null, folder: PublicFolder): boolean {
+  const statements = statementsIn(policy);
+  return statementsFor(folder).every((wanted) => isCovered(wanted, statements));
+}
+
 /**
  * Returns settings whose bucket policy no longer has the grants for these prefixes. Clients merge statements when they
  * change a policy, so this takes single actions, resources and prefixes out of them, and leaves the rest.
@@ -39,9 +44,22 @@ export function withoutPublicPrefixes(
   for (const grant of prefixes.flatMap(statementsFor)) statements = statements.flatMap((each) => without(each, grant));
   // The owner's own prefixes need the bucket's location too, so that goes only with the last of them.
   if (statements.every(({ Effect, Action }) => Effect === "Allow" && String(Action) === LOCATION)) {
-    return { policy: null, publicPrefixes: [] };
+    return { policy: null, publicPrefixes: [], publicLists: undefined };
   }
   return settingsOfPolicy(JSON.stringify({ ...JSON.parse(policy ?? EMPTY_POLICY), Statement: statements }), bucket);
+}
+
+/**
+ * Returns the prefixes whose statements are spelled exactly as `withPublicPrefixes` writes them. A client can send the
+ * same text, so this is a guess, for a policy whose origin is not recorded.
+ */
+export function guessPublicPrefixes(bucket: string, policy: string): PublicFolder[] {
+  const start = `arn:aws:s3:::${bucket}/`;
+  const resources = statementsIn(policy).flatMap(({ Resource }) => listed(Resource));
+  const prefixes = resources.filter((each) => each.startsWith(start)).map((each) => each.slice(start.length, -1));
+  return [...new Set(prefixes)]
+    .flatMap((prefix) => MODES.map((mode) => ({ bucket, prefix, mode })))
+    .filter((folder) => policy.includes(JSON.stringify(statementsFor(folder).at(-1))));
 }
 
 /** `grant` has one resource, and at most one prefix as its condition. */
