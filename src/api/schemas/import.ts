@@ -15,7 +15,7 @@ import { ATTRIBUTES } from "./restore-line.ts";
 export const LOOKUP_MAX_COUNT = 500;
 
 /** The command needs a node with at least this version of the messages. A node also serves older commands. */
-export const PROTOCOL_VERSION = 1;
+export const PROTOCOL_VERSION = 2;
 
 const bucket = text;
 /** Identifies the server that is imported. */
@@ -49,11 +49,13 @@ const REQUEST = v.variant("action", [
     formerSource: v.optional(source),
     settings: asInRestore,
     startsAfresh: v.optional(v.boolean()),
+    isNamed: v.optional(v.boolean()),
     isDryRun,
   }),
   request("setBucket", { bucket, title: v.picklist(SETTING_TITLES), settings: asInRestore, isDryRun }),
   request("noteComplete", { bucket, completeMs: count() }),
   request("noteSwitch", { bucket }),
+  request("noteLastRun", { bucket }),
   request("removeBucket", { bucket, isDryRun }),
   request("forgetBucket", { bucket }),
   request("lookUp", { bucket, names: listOf(text, LOOKUP_MAX_COUNT) }),

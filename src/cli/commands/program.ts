@@ -397,7 +397,7 @@ function addImport(cask: Command, { terminal, admin }: CommandContext, env: Envi
     .description("copy objects, settings and users from a running S3 server; sends only what is new (admin)")
     .option("--dry-run", "only print what would be left out, and whether there is enough space")
     .option("--delete", "also delete the imported objects, buckets, users and policies that the source has deleted")
-    .option("-y, --yes", "with --delete: don't ask before deleting most of a bucket")
+    .option("-y, --yes", "don't ask before deleting most of a bucket or after a finished move, or before a fresh start")
     .option("--rate <MB/s>", "read at most this many megabytes per second")
     .addHelpText(
       "after",

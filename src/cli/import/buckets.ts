@@ -9,7 +9,7 @@ import { accessDigestOf } from "../../model/objects/imports/settings.ts";
 import { addressRuleNotes } from "../../server/takeover/address-rules.ts";
 import type { Provided } from "../../server/takeover/buckets.ts";
 import type { CopiedBucket } from "./comparison.ts";
-import { bringDeletions, confirmDeletions, confirmMassDeletion, takeStock } from "./deletions.ts";
+import { bringDeletions, askBeforeDeletions, confirmDeletions, takeStock } from "./deletions.ts";
 import { formerSourceOf } from "./identity.ts";
 import { Inventory } from "./inventory.ts";
 import { ObjectImport } from "./objects.ts";
@@ -50,6 +50,7 @@ export async function openBucket(run: Run, bucket: SourceBucket): Promise<Answer
     formerSource: await formerSourceOf(run, bucket),
     settings: bucket.settings,
     startsAfresh: run.afresh.has(bucket.name),
+    isNamed: run.named.includes(bucket.name),
     isDryRun: run.isDryRun,
   });
 }
@@ -70,7 +71,7 @@ async function mirror(run: Run, bucket: SourceBucket, present: BucketSettings, i
     await cask.ask({ action: "noteComplete", bucket: name, completeMs: source.beganMs });
 
   await confirmDeletions(run, bucket, inventory);
-  await confirmMassDeletion(run, name, inventory);
+  await askBeforeDeletions(run, name, inventory);
   await bringDeletions(run, name, inventory);
   await settings.afterObjects(inventory.isComplete(), objects.publicKey);
 }
@@ -102,7 +103,7 @@ export async function bringBucketDeletion(run: Run, bucket: string): Promise<voi
     const inventory = new Inventory();
     try {
       await takeStock(run, bucket, inventory);
-      await confirmMassDeletion(run, bucket, inventory);
+      await askBeforeDeletions(run, bucket, inventory);
       await bringDeletions(run, bucket, inventory);
     } finally {
       inventory.close();

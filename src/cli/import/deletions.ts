@@ -39,19 +39,22 @@ function nameMissing(run: Run, bucket: string, inventory: Inventory): Promise<vo
 }
 
 /**
- * Rejects if `--delete` would take most of a bucket, unless the operator agrees. A source that is only partly restored
- * confirms each deletion, so only a person can tell.
+ * Rejects if `--delete` would take most of a bucket, or anything after the last run of a move, unless the operator
+ * agrees. A source that is only partly restored, or is being emptied, confirms each deletion, so only a person can tell.
  */
-export async function confirmMassDeletion(run: Run, bucket: string, inventory: Inventory): Promise<void> {
+export async function askBeforeDeletions(run: Run, bucket: string, inventory: Inventory): Promise<void> {
   const surplusCount = inventory.surplusCount();
   const storedCount = inventory.storedCount();
   const isMost = surplusCount >= MASS_DELETION_MIN_COUNT && 2 * surplusCount > storedCount;
-  if (!isMost || !run.deletes || run.isDryRun) return;
+  const claimed = run.destination.claimedBuckets.find(({ name }) => name === bucket);
+  const isAfterLastRun = surplusCount > 0 && claimed?.hadLastRun === true;
+  if (!(isMost || isAfterLastRun) || !run.deletes || run.isDryRun) return;
   const lack = `the source lacks ${formatNumber(surplusCount)} of the ${formatCount(storedCount, "version")}`;
-  if (await run.confirm(`${lack} in ${bucket}. Delete them in cask?`)) return;
+  const warning = isAfterLastRun ? ". An earlier run has finished its move, so clients may be reading it in cask" : "";
+  if (await run.confirm(`${lack} in ${bucket}${warning}. Delete them in cask?`)) return;
   throw new CaskError(
     "PRECONDITION_FAILED",
-    `${lack}, so nothing is deleted. If the source is complete, repeat this with --delete --yes`,
+    `${lack}, so nothing is deleted${warning}. If the source is complete, repeat this with --delete --yes`,
   );
 }
 

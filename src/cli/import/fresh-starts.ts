@@ -39,11 +39,19 @@ export async function startAfresh(run: Run): Promise<FreshStarts> {
   return { started, finished };
 }
 
+/** Naming the bucket shows the operator's intent only if no earlier run did: a script may simply be running again. */
+async function assertIntended({ destination, isDryRun, confirm }: Run, name: string): Promise<void> {
+  if (isDryRun || destination.claimedBuckets.some((claimed) => claimed.name === name && claimed.wasNeverNamed)) return;
+  if (await confirm(`The bucket ${name} was deleted in cask. Import it again?`)) return;
+  throw new Error("it was deleted in cask after an import. To start afresh, repeat this once with --yes");
+}
+
 async function reopen(run: Run, name: string): Promise<void> {
   // The copy reads the settings again, and names those that it leaves out.
   const bucket = await readBucket(run.source, name, providedBy(run), new Problems());
   // The first page shows whether the access key may list the bucket.
   await listObjects(run.source, bucket).next();
+  await assertIntended(run, name);
   await openBucket(run, bucket);
   const starts = run.isDryRun ? "would start" : "starts";
   run.print(

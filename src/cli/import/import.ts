@@ -29,7 +29,7 @@ const UNSEEN =
 
 const SHOWN_NAMES_MAX_COUNT = 20;
 
-export interface ImportOptions extends Omit<Run, "source" | "destination" | "switches" | "afresh" | "hasOutdatedKeys"> {
+export interface ImportOptions extends Omit<Run, "source" | "destination" | "switches" | "named" | "afresh" | "hasOutdatedKeys"> {
   readonly connection: SourceConnection;
   /** Empty: all. */
   readonly buckets: readonly string[];
@@ -59,13 +59,17 @@ export async function importAll({ connection, buckets, ...options }: ImportOptio
     run.print("Note: unfinished uploads are not imported");
   }
 
-  const copied = await importBuckets(run, buckets, finished);
+  const copied = await importBuckets(run, finished);
   if (run.isDryRun) checkSpace(run);
   else for (const bucket of copied) await compareBucket(run, bucket);
 
   const { claimedBuckets } = await run.cask.ask({ action: "describe", source: source.id });
   if (!run.isDryRun) await compareBucketNames(run, buckets.length === 0, copied, claimedBuckets);
   if (buckets.length === 0) nameUnlistedBuckets(run, claimedBuckets);
+
+  const isEqual = run.problems.count === 0 && run.totals.differences === 0;
+  if (isEqual && run.deletes && !run.isDryRun)
+    for (const { name } of copied) await run.cask.ask({ action: "noteLastRun", bucket: name });
 }
 
 /** Finds out what the source is, and what cask has from it. */
@@ -96,17 +100,13 @@ async function begin(
   const afresh = new Set(namesOf(({ name, canStartAfresh }) => canStartAfresh && named.includes(name)));
   const ownBuckets = namesOf((claimed) => isOfSource(claimed, source));
   const switches = new Switches(cask, ownBuckets, isDryRun);
-  return { ...options, source, destination, switches, afresh, hasOutdatedKeys: false };
+  return { ...options, source, destination, switches, named, afresh, hasOutdatedKeys: false };
 }
 
-/** Resolves with the buckets that were not left out. `named`: those that the operator has named. Empty: all. */
-async function importBuckets(
-  run: Run,
-  named: readonly string[],
-  finished: ReadonlySet<string>,
-): Promise<CopiedBucket[]> {
+/** Resolves with the buckets that were not left out. */
+async function importBuckets(run: Run, finished: ReadonlySet<string>): Promise<CopiedBucket[]> {
   const copied: CopiedBucket[] = [];
-  const { source, destination } = run;
+  const { source, destination, named } = run;
   const imported = new Set(destination.imported.buckets);
   for (const name of new Set(named.length > 0 ? named : [...source.buckets.keys(), ...imported])) {
     if (finished.has(name)) continue;

@@ -34,6 +34,8 @@ export interface Run {
   readonly cask: DestinationClient;
   readonly destination: Destination;
   readonly switches: Switches;
+  /** The buckets that the operator has named. Empty: all. */
+  readonly named: readonly string[];
   /** The buckets that the operator has deleted in cask, and has named to import them anew. */
   readonly afresh: ReadonlySet<string>;
   /** Whether a user or service account of this source may have more permissions in cask than there. */

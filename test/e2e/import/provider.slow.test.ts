@@ -330,6 +330,33 @@ describe("what deletes or publishes", () => {
     expect(await keysIn()).toEqual(keys.slice(0, 5));
   });
 
+  test("deletes nothing without --yes once a run with --delete has succeeded", async () => {
+    const bucket = provider.add(name, { a: "1", b: "1", c: "1" });
+    await importFully(provider, cask, "--delete");
+    bucket.objects.delete("a");
+    expect((await importPartly(provider, cask, "--delete")).output).toContain("An earlier run has finished its move");
+    expect(await keysIn()).toEqual(["a", "b", "c"]);
+    await importFully(provider, cask, "--delete", "--yes");
+    expect(await keysIn()).toEqual(["b", "c"]);
+
+    provider.add(`${name}-proof`, { a: "1" });
+    await importFully(provider, cask);
+    provider.accounts.get(ROOT.name)?.delete(name);
+    expect((await importPartly(provider, cask, "--delete")).output).toContain("lacks 2 of the 2 versions");
+    expect(await keysIn()).toEqual(["b", "c"]);
+  });
+
+  test("a command that has named a bucket before does not bring it back after its deletion without --yes", async () => {
+    provider.add(name, { a: "1" });
+    await importFully(provider, cask);
+    await importFully(provider, cask, name);
+    for (const path of ["/a", ""]) await inCask.send(`DELETE /${name}${path}`);
+    expect((await importPartly(provider, cask, name)).output).toContain("repeat this once with --yes");
+    expect((await cask.send(`GET /${name}`)).status).toBe(404);
+    await importFully(provider, cask, name, "--yes");
+    expect(await keysIn()).toEqual(["a"]);
+  });
+
   test("lifts no Deny while the bucket has what the source has deleted", async () => {
     const bucket = provider.add(name, { salaries: "1" });
     bucket.settings["policy"] = forEverybody(deny("GetObject", `${name}/salaries`));

@@ -34,6 +34,10 @@ export interface Claim {
   readonly completeMs?: number;
   /** Set once a run has seen that a client has written or deleted an object. */
   readonly isSwitched?: true;
+  /** Set once a run with `--delete` has found both sides equal. Clients may be reading from cask since then. */
+  readonly hadLastRun?: true;
+  /** Set while no run has named the bucket. A command that does is then no script that was left running. */
+  readonly wasNeverNamed?: true | undefined;
 }
 
 export interface ClaimedBucket {
@@ -46,6 +50,9 @@ export interface ClaimedBucket {
   readonly isDeleted: boolean;
   /** Whether it is deleted, and no later bucket with its name has objects. */
   readonly canStartAfresh: boolean;
+  /** See `Claim`. */
+  readonly hadLastRun: boolean;
+  readonly wasNeverNamed: boolean;
 }
 
 interface Opening {
@@ -56,6 +63,8 @@ interface Opening {
   readonly wanted: BucketSettings;
   /** If the bucket was deleted in cask, a new claim replaces the former one. */
   readonly startsAfresh?: boolean | undefined;
+  /** Whether the operator has named the bucket. The command of 0.11 does not say. */
+  readonly isNamed?: boolean | undefined;
   readonly isDryRun: boolean;
 }
 
@@ -99,7 +108,8 @@ export class ImportedBuckets {
         const { source: firstSource, createdMs } = claim;
         const isDeleted = this.wasDeleted(name, claim);
         const canStartAfresh = isDeleted && !this.hasVersions(name);
-        return { name, source: sourceOf(claim), firstSource, createdMs, isDeleted, canStartAfresh };
+        const runs = { hadLastRun: claim.hadLastRun === true, wasNeverNamed: claim.wasNeverNamed === true };
+        return { name, source: sourceOf(claim), firstSource, createdMs, isDeleted, canStartAfresh, ...runs };
       }),
     );
   }
@@ -154,7 +164,7 @@ export class ImportedBuckets {
   }
 
   /** Creates the bucket, unless an earlier run has. Resolves with false if a dry run has left that undone. */
-  async open({ bucket, source, formerSource, wanted, startsAfresh, isDryRun }: Opening): Promise<boolean> {
+  async open({ bucket, source, formerSource, wanted, startsAfresh, isNamed = true, isDryRun }: Opening): Promise<boolean> {
     const { metastore, buckets, bucketRequests, replicator, ledger } = this.options;
     const { createdMs } = wanted;
     checkBucket(bucket);
@@ -168,6 +178,8 @@ export class ImportedBuckets {
         if (!isDryRun)
           await this.store(bucket, { ...claim, lastSource: source, createdMs: createdMs ?? claim.createdMs });
       }
+      if (isNamed && claim.wasNeverNamed && !isDryRun)
+        await this.store(bucket, { ...this.claimOf(bucket), wasNeverNamed: undefined });
     } else {
       const exists = buckets.exists(bucket);
       if (exists) this.assertUnused(bucket, wanted);
@@ -178,7 +190,7 @@ export class ImportedBuckets {
         const subject = this.subjectOf(bucket, claim, title);
         if (exists && subject.state() !== null) await ledger.note(subject);
       }
-      await this.store(bucket, claim);
+      await this.store(bucket, isNamed ? claim : { ...claim, wasNeverNamed: true });
     }
     if (!isDryRun && !buckets.exists(bucket))
       await bucketRequests.set(bucket, { createdMs: createdMs ?? metastore.clock.wallMs() });
@@ -202,6 +214,11 @@ export class ImportedBuckets {
   async noteComplete(bucket: string, completeMs: number): Promise<void> {
     const claim = await this.options.replicator.read(() => this.claimOf(bucket));
     await this.store(bucket, { ...claim, completeMs });
+  }
+
+  async noteLastRun(bucket: string): Promise<void> {
+    const claim = await this.options.replicator.read(() => this.claimOf(bucket));
+    if (!claim.hadLastRun) await this.store(bucket, { ...claim, hadLastRun: true });
   }
 
   /** Deletes an empty bucket, unless it was used in cask. A dry run checks only that, so that it may be emptied. */

@@ -54,6 +54,8 @@ async function answer(
       return importedBuckets.noteComplete(request.bucket, request.completeMs).then(changed);
     case "noteSwitch":
       return importedBuckets.noteSwitch(request.bucket).then(changed);
+    case "noteLastRun":
+      return importedBuckets.noteLastRun(request.bucket).then(changed);
     case "removeBucket":
       return importedBuckets.remove(request.bucket, request.isDryRun).then(changed);
     case "forgetBucket":
