@@ -9,7 +9,7 @@ import { accessDigestOf } from "../../model/objects/imports/settings.ts";
 import { addressRuleNotes } from "../../server/takeover/address-rules.ts";
 import type { Provided } from "../../server/takeover/buckets.ts";
 import type { CopiedBucket } from "./comparison.ts";
-import { bringDeletions, askBeforeDeletions, confirmDeletions, takeStock } from "./deletions.ts";
+import { askBeforeDeletions, bringDeletions, confirmDeletions, takeStock } from "./deletions.ts";
 import { formerSourceOf } from "./identity.ts";
 import { Inventory } from "./inventory.ts";
 import { ObjectImport } from "./objects.ts";

@@ -29,7 +29,8 @@ const UNSEEN =
 
 const SHOWN_NAMES_MAX_COUNT = 20;
 
-export interface ImportOptions extends Omit<Run, "source" | "destination" | "switches" | "named" | "afresh" | "hasOutdatedKeys"> {
+export interface ImportOptions
+  extends Omit<Run, "source" | "destination" | "switches" | "named" | "afresh" | "hasOutdatedKeys"> {
   readonly connection: SourceConnection;
   /** Empty: all. */
   readonly buckets: readonly string[];

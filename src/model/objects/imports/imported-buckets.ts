@@ -164,7 +164,15 @@ export class ImportedBuckets {
   }
 
   /** Creates the bucket, unless an earlier run has. Resolves with false if a dry run has left that undone. */
-  async open({ bucket, source, formerSource, wanted, startsAfresh, isNamed = true, isDryRun }: Opening): Promise<boolean> {
+  async open({
+    bucket,
+    source,
+    formerSource,
+    wanted,
+    startsAfresh,
+    isNamed = true,
+    isDryRun,
+  }: Opening): Promise<boolean> {
     const { metastore, buckets, bucketRequests, replicator, ledger } = this.options;
     const { createdMs } = wanted;
     checkBucket(bucket);
