@@ -212,7 +212,7 @@ describe("a blob that only a blob list has", () => {
   test("is erased from an old list", async () => {
     for (let day = 0; day < 5; day++) await snapshotAndPrune(2);
     const options = { target, clock: site.clock, onNote: jest.fn(), onProblem: jest.fn() };
-    expect(await eraseFromBackup({ ...options, cluster: () => runner.cask, place: { blob: brief } })).toMatchObject({
+    expect(await eraseFromBackup({ ...options, cluster: jest.fn(), place: { blob: brief } })).toMatchObject({
       rewritten: 1,
       contents: 1,
     });

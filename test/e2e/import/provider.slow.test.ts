@@ -207,7 +207,7 @@ describe("at one address", () => {
     provider.add(`${name}-other`, {}, "rotated");
     await importFully(withKeyOf("rotated"), cask);
     provider.accounts.get("rotated")?.delete(name);
-    await importFully(withKeyOf("rotated"), cask, "--delete");
+    await importFully(withKeyOf("rotated"), cask, "--delete", "--yes");
     expect((await cask.send(`GET /${name}`)).status).toBe(404);
   });
 

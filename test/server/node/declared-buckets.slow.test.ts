@@ -79,7 +79,8 @@ test("a folder that leaves the setting is taken out of statements that a client 
 });
 
 test("a node that has kept the former setting does not reopen a folder, unlike one that gets it anew", async () => {
-  const [first, second] = [await folders.make(), await folders.make()];
+  const first = await folders.make();
+  const second = await folders.make();
   const open = { CASK_PUBLIC_FOLDERS: "site/img" };
   let node = await start(first, open);
   try {
@@ -92,7 +93,7 @@ test("a node that has kept the former setting does not reopen a folder, unlike o
       if (name.startsWith("files.sqlite")) await cp(join(first, name), join(second, name));
     }
     node = await start(second, open);
-    expect((await node.send("GET", "/site?prefix=img/")).body).toContain("img/a");
+    expect((await node.send("GET", "/site")).body).toContain("img/a");
     expect((await node.send("GET", "/site?policy")).status).toBe(404);
     await node.stop();
     node = await start(first, open);
@@ -107,7 +108,7 @@ test("a restore leaves a declared folder open only while the cluster declares it
   const open = { CASK_PUBLIC_FOLDERS: "site/img:download" };
   const paths = ["/site/img/a", "/site?prefix=img/"];
   const optionsFor = ({ url }: { url: string }) => {
-    return { cask: new Cask(url, { token: "a-secret" }), target, bytesPerSecond: 1e12, onProblem: jest.fn() };
+    return { cask: new Cask({ nodes: url, token: "a-secret" }), target, bytesPerSecond: 1e12, onProblem: jest.fn() };
   };
   let node = await start(await folders.make(), open);
   try {
@@ -139,7 +140,7 @@ test("a snapshot that names no declared folders brings back only the grants of c
   const target = new MemoryTarget();
   const paths = ["/site/declared/a", "/site/own/a"];
   const optionsFor = ({ url }: { url: string }) => {
-    return { cask: new Cask(url, { token: "a-secret" }), target, bytesPerSecond: 1e12, onProblem: jest.fn() };
+    return { cask: new Cask({ nodes: url, token: "a-secret" }), target, bytesPerSecond: 1e12, onProblem: jest.fn() };
   };
   const folder = await folders.make();
   let node = await start(folder, { CASK_BUCKETS: "site" });

@@ -20,7 +20,7 @@ export interface LiveObjectsOptions {
 }
 
 /**
- * Rejects with PRECONDITION_FAILED unless everything in the place is known to be deleted. A cluster's newest state
+ * Rejects with BAD_REQUEST unless everything in the place is known to be deleted. A cluster's newest state
  * shows that, but it may be from before the deletion. Then only that cluster itself can tell.
  */
 export async function assertDeleted(survey: Survey, options: LiveObjectsOptions): Promise<void> {
@@ -34,7 +34,7 @@ export async function assertDeleted(survey: Survey, options: LiveObjectsOptions)
   const saved =
     "blob" in place ? place.blob : `${formatCount(survey.scope.in_newest_state, "version")} of ${formatPlace(place)}`;
   throw new CaskError(
-    "PRECONDITION_FAILED",
+    "BAD_REQUEST",
     `nothing was erased, because the newest saved state has ${saved}, and ${doubt}. ` +
       "To erase even what was not deleted, with all its saved history, add --deleted-or-not",
   );
