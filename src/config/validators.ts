@@ -4,6 +4,7 @@ import { checkBucket } from "../core/bucket-name.ts";
 import { messageOf } from "../core/errors.ts";
 import { formatDuration } from "../core/format.ts";
 import { inNetworks } from "../core/networks.ts";
+import { readPublicFolder } from "../core/public-folders.ts";
 import { isBitRate, parseDuration, parseRate, parseSize } from "../core/quantities.ts";
 import { readWebhooks } from "../core/webhook.ts";
 import { readBaseUrl, readHostPort, readNeighbors } from "../dht/cluster/neighbor-address.ts";
@@ -11,7 +12,6 @@ import { ALL_NODES } from "../dht/peer/protocol.ts";
 import { Pattern } from "../model/iam/policy/pattern.ts";
 import { authoritiesIn } from "./authorities.ts";
 import { readBackupSetting, scheduleInWords } from "./backup-setting.ts";
-import { readPublicFolder } from "./public-folders.ts";
 
 /** What docs/settings.md says of a setting. */
 export interface Setting {

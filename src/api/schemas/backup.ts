@@ -1,5 +1,5 @@
-import type { PublicFolder } from "../../config/public-folders.ts";
 import type { Key } from "../../core/key.ts";
+import type { PublicFolder } from "../../core/public-folders.ts";
 import type { JournalSummary } from "../../dht/blobs/upload-journal.ts";
 import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
 import type { Vector } from "../../dht/peer/replication-protocol.ts";

@@ -3,7 +3,7 @@
  * docs/internals/formats.md describes. Only this file knows that. All other code gets lines with a `kind`.
  */
 
-import type { PublicFolder } from "../../config/public-folders.ts";
+import type { PublicFolder } from "../../core/public-folders.ts";
 import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
 import type { BucketSettings } from "../../model/buckets/settings.ts";
 import type { SealedKey, SealedPolicy } from "../../model/iam/iam-records.ts";

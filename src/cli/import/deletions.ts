@@ -40,7 +40,7 @@ function nameMissing(run: Run, bucket: string, inventory: Inventory): Promise<vo
 
 /**
  * Rejects if `--delete` would take most of a bucket, or anything after the last run of a move, unless the operator
- * agrees. A source that is only partly restored, or is being emptied, confirms each deletion, so only a person can tell.
+ * agrees. A source that is partly restored or being emptied confirms each deletion, so only a person can tell.
  */
 export async function askBeforeDeletions(run: Run, bucket: string, inventory: Inventory): Promise<void> {
   const surplusCount = inventory.surplusCount();

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
-import type { PublicFolder } from "../../config/public-folders.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, NotYetError } from "../../core/errors.ts";
+import type { PublicFolder } from "../../core/public-folders.ts";
 import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
 import { evaluate, type Statement } from "../iam/policy/evaluate.ts";
 import { unknownPolicy } from "../iam/stored-policies.ts";

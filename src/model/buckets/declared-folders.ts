@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import type { PublicFolder } from "../../config/public-folders.ts";
+import type { PublicFolder } from "../../core/public-folders.ts";
 import { collection, json } from "../metadata/collection.ts";
 import type { Records } from "../metadata/store/records.ts";
 

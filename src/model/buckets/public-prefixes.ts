@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { MODES, type PublicFolder } from "../../config/public-folders.ts";
+import { MODES, type PublicFolder } from "../../core/public-folders.ts";
 import { settingsOfPolicy } from "../iam/policy/bucket-policy.ts";
 import { isCovered, listed, type StatementJson, statementsIn } from "../iam/policy/statement-json.ts";
 import type { BucketSettings } from "./settings.ts";

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Config } from "../../config/config.ts";
-import type { PublicFolder } from "../../config/public-folders.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
+import type { PublicFolder } from "../../core/public-folders.ts";
 import type { Services } from "../../core/services.ts";
 import type { Cluster } from "../../dht/cluster/cluster.ts";
 import { FOUND_WITHIN_MS } from "../../dht/cluster/join.ts";

@@ -164,15 +164,9 @@ async function build(dependencies: Required<NodeDependencies>, opened: OpenedBac
     get: blobs.get,
     removals: () => members.cluster.removalsDigest,
   });
-  const backupSecret = new BackupSecret(metastore, {
-    secrets: secretsOf(config),
-    rootKey: rootKeyOf(config),
-    isGenerated: machine.drive?.attributes.isSecretGenerated === true,
-    former: machine.drive?.attributes.formerSecrets ?? [],
-  });
   return {
     ...dependencies,
-    backupHold: new BackupHold(metastore, config, backupSecret),
+    backupHold: buildBackupHold(dependencies, metastore),
     cleanUp,
     opened,
     metrics,
@@ -287,4 +281,14 @@ function buildWorkers({
     worker("join", config.CASK_HEARTBEAT_INTERVAL, (signal) => join.step(signal)),
   );
   return { workers, purgeWorker, announceWorker };
+}
+
+function buildBackupHold({ config, machine }: Required<NodeDependencies>, metastore: MetadataStore): BackupHold {
+  const secret = new BackupSecret(metastore, {
+    secrets: secretsOf(config),
+    rootKey: rootKeyOf(config),
+    isGenerated: machine.drive?.attributes.isSecretGenerated === true,
+    former: machine.drive?.attributes.formerSecrets ?? [],
+  });
+  return new BackupHold(metastore, config, secret);
 }

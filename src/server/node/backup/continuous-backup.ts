@@ -30,17 +30,7 @@ export interface ContinuousBackup {
 export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPortContexts): ContinuousBackup {
   const { config, metastore, objectLayer, members, clock, random, log } = parts;
   const setting = config.CASK_BACKUP;
-  if (!setting) {
-    const status = () => {
-      const progress = progressOfPeers(metastore, members.cluster.view());
-      return progress && statusOf(progress, metastore.clock.wallMs());
-    };
-    const encryptedBackup = () => {
-      const progress = progressOfPeers(metastore, members.cluster.view());
-      return progress?.isEncrypted ? { target: progress.target, hasSeenKey: hasSeenKey(progress) } : undefined;
-    };
-    return { status, encryptedBackup, workers: [], stop: async () => undefined };
-  }
+  if (!setting) return backupOfPeers(parts);
 
   let sharesDevice = false;
   void checkDevice(parts, setting.target).then((isSame) => {
@@ -51,12 +41,6 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
     return backupSourceHandler(contexts(), token);
   };
   const hasPassword = config.CASK_BACKUP_PASSWORD !== undefined;
-  const { secret } = parts.backupHold;
-  // A backup matters most while a disk is full, so it goes on if the secret can't be recorded. The next step tries again.
-  const recordSecret = () =>
-    objectLayer.objects
-      .noteBackup(() => secret.record())
-      .catch((error: unknown) => log.debug({ err: error }, "could not record the secret of the backup"));
   const scheduler = new BackupScheduler({
     setting,
     hasPassword,
@@ -70,10 +54,7 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
       random,
       log,
     }),
-    async beforeRound() {
-      if (secret.differs()) throw new CaskError("PRECONDITION_FAILED", OTHER_SECRET);
-      if (secret.isMissing()) await recordSecret();
-    },
+    beforeRound: () => checkSecret(parts),
     metastore,
     replicator: objectLayer.replicator,
     view: () => members.cluster.view(),
@@ -84,7 +65,7 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
     name: "backup",
     intervalMs: Math.min(setting.everyMs / 4, STEP_MAX_MS),
     async step() {
-      if (secret.needsUpdate()) await recordSecret();
+      if (parts.backupHold.secret.needsUpdate()) await recordSecret(parts);
       await scheduler.step();
       return "idle";
     },
@@ -109,6 +90,32 @@ export function buildContinuousBackup(parts: NodeParts, contexts: () => MainPort
       await scheduler.stop();
     },
   };
+}
+
+function backupOfPeers({ metastore, members }: NodeParts): ContinuousBackup {
+  const status = () => {
+    const progress = progressOfPeers(metastore, members.cluster.view());
+    return progress && statusOf(progress, metastore.clock.wallMs());
+  };
+  const encryptedBackup = () => {
+    const progress = progressOfPeers(metastore, members.cluster.view());
+    return progress?.isEncrypted ? { target: progress.target, hasSeenKey: hasSeenKey(progress) } : undefined;
+  };
+  return { status, encryptedBackup, workers: [], stop: async () => undefined };
+}
+
+/** Rejects if this cluster may be a clone of the one that owns the backup. */
+async function checkSecret(parts: NodeParts): Promise<void> {
+  const { secret } = parts.backupHold;
+  if (secret.differs()) throw new CaskError("PRECONDITION_FAILED", OTHER_SECRET);
+  if (secret.isMissing()) await recordSecret(parts);
+}
+
+/** Never rejects, because a backup matters most while a disk is full. The callers try again. */
+async function recordSecret({ objectLayer, backupHold, log }: NodeParts): Promise<void> {
+  await objectLayer.objects
+    .noteBackup(() => backupHold.secret.record())
+    .catch((error: unknown) => log.debug({ err: error }, "could not record the secret of the backup"));
 }
 
 /** Returns whether the target is on the device of this node's data, and warns if so. */

@@ -34,7 +34,7 @@ export interface SchedulerOptions extends Omit<MetadataServices, "random"> {
   /** This node's address, for the status. */
   readonly url: string;
   readonly runner: Runner;
-  /** Called only once this node has the newest metadata. If it rejects, the round fails before it reaches the target. */
+  /** Called once this node has the newest metadata. If it rejects, the round fails without touching the target. */
   readonly beforeRound: () => Promise<void>;
 }
 

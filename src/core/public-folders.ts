@@ -1,4 +1,4 @@
-import { checkBucket } from "../core/bucket-name.ts";
+import { checkBucket } from "./bucket-name.ts";
 
 /** `read` allows only downloads. The others mean the same as for `mc anonymous set`. */
 export const MODES = ["read", "download", "upload", "public"] as const;
