@@ -65,7 +65,12 @@ function setUp({ names = [] as object[], blobs = [] as string[], saved = [] as o
   };
   const json = jest
     .fn()
-    .mockImplementation(async () => ({ time_ms: clock.wallMs(), volumes: [], has_web_identities: false }));
+    .mockImplementation(async () => ({
+      time_ms: clock.wallMs(),
+      volumes: [],
+      has_web_identities: false,
+      removals: { keys: [], policies: [] },
+    }));
   const cask = stub<BackupOptions["cask"]>({ requests: { send, json, clock } });
   return { files, transfer, json, cask, target, clock, bytesPerSecond: 1e12, onProblem: jest.fn(), onNote: jest.fn() };
 }

@@ -104,7 +104,10 @@ check("imports from SeaweedFS, with its version ids", async () => {
   expect((await cask.send(`GET /${Bucket}/${Key}`)).status).toBe(404);
 
   await s3.deleteObject({ Bucket, Key, VersionId: ids[1] });
-  expect((await importFully(source, cask, Bucket, "--delete")).totals).toMatchObject({ copied: 0, deleted: 1 });
+  expect((await importFully(source, cask, Bucket, "--delete", "--yes")).totals).toMatchObject({
+    copied: 0,
+    deleted: 1,
+  });
 });
 
 check("imports what SeaweedFS serves after versioning was enabled and suspended", async () => {
