@@ -62,7 +62,7 @@ export function testFaultyListings(seeds: readonly number[]): void {
           if (asked !== listing || !entries.includes(entry) || faultsLeft-- <= 0) return entries;
           return fault === "drops" ? entries.filter((each) => each !== entry) : [...entries, entry];
         };
-        const { exitCode, output } = await startImport(provider, cask, "--delete").ended;
+        const { exitCode, output } = await startImport(provider, cask, "--delete", "--yes").ended;
 
         const inSource = [plain, history].map(({ objects }) =>
           Object.fromEntries([...objects].map(([key, { body }]) => [key, body])),

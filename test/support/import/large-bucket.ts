@@ -63,7 +63,7 @@ export class LargeBucketMove {
   }
 
   private async importAndJudge(): Promise<number | null> {
-    const { exitCode, output } = await startImport(this.source, this.cask, Bucket, "--delete").ended;
+    const { exitCode, output } = await startImport(this.source, this.cask, Bucket, "--delete", "--yes").ended;
     assert.equal((await this.cask.send(`HEAD /${Bucket}`)).status, 200, output);
     const inCask = new Map<string, string>();
     for await (const { Contents = [] } of paginateListObjectsV2({ client: this.cask.s3 }, { Bucket })) {
