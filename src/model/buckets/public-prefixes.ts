@@ -50,16 +50,19 @@ export function withoutPublicPrefixes(
 }
 
 /**
- * Returns the prefixes whose statements are spelled exactly as `withPublicPrefixes` writes them. A client can send the
- * same text, so this is a guess, for a policy whose origin is not recorded.
+ * Returns the prefixes whose statements end the policy, spelled exactly as `withPublicPrefixes` appends them. A client
+ * can send the same text, so this is a guess, for a policy whose origin is not recorded.
  */
 export function guessPublicPrefixes(bucket: string, policy: string): PublicFolder[] {
   const start = `arn:aws:s3:::${bucket}/`;
-  const resources = statementsIn(policy).flatMap(({ Resource }) => listed(Resource));
-  const prefixes = resources.filter((each) => each.startsWith(start)).map((each) => each.slice(start.length, -1));
-  return [...new Set(prefixes)]
-    .flatMap((prefix) => MODES.map((mode) => ({ bucket, prefix, mode })))
-    .filter((folder) => policy.includes(JSON.stringify(statementsFor(folder).at(-1))));
+  const statements = statementsIn(policy);
+  const resources = statements.flatMap(({ Resource }) => listed(Resource)).filter((each) => each.startsWith(start));
+  const prefixes = new Set(resources.map((each) => each.slice(start.length, -1)));
+  const candidates = [...prefixes].flatMap((prefix) => MODES.map((mode) => ({ bucket, prefix, mode })));
+  const spellings = new Set(candidates.flatMap(statementsFor).map((statement) => JSON.stringify(statement)));
+  const texts = statements.map((statement) => JSON.stringify(statement));
+  const appended = texts.slice(texts.findLastIndex((text) => !spellings.has(text) || !policy.includes(text)) + 1);
+  return candidates.filter((folder) => appended.includes(JSON.stringify(statementsFor(folder).at(-1))));
 }
 
 /** `grant` has one resource, and at most one prefix as its condition. */
