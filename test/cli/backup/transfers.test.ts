@@ -63,14 +63,12 @@ function setUp({ names = [] as object[], blobs = [] as string[], saved = [] as o
     if (!request?.signal) return transfer(path, request);
     return new Response(textOf([...(path.endsWith("?blobs") ? [{ keys: blobs.map(keyOf) }] : names), { done: true }]));
   };
-  const json = jest
-    .fn()
-    .mockImplementation(async () => ({
-      time_ms: clock.wallMs(),
-      volumes: [],
-      has_web_identities: false,
-      removals: { keys: [], policies: [] },
-    }));
+  const json = jest.fn().mockImplementation(async () => ({
+    time_ms: clock.wallMs(),
+    volumes: [],
+    has_web_identities: false,
+    removals: { keys: [], policies: [] },
+  }));
   const cask = stub<BackupOptions["cask"]>({ requests: { send, json, clock } });
   return { files, transfer, json, cask, target, clock, bytesPerSecond: 1e12, onProblem: jest.fn(), onNote: jest.fn() };
 }
