@@ -104,16 +104,16 @@ function describeRest(unfinished: string | null, unerased: readonly Unerased[]):
   return unfinished === null ? lines : [...lines, `${unfinished}. ${LATER}`];
 }
 
-/** Unlike a purge, an erasure from the backup does not spare what the cluster still has. */
+/** Unlike a purge, an erasure from the backup can't spare what the cluster still has, so it refuses such a place. */
 function adviseOnBackups(place: Place, { versions }: PurgeAnswer): string[] {
   const command = `cask backup erase TARGET ${quoted(formatPlace(place))}`;
   const mayHaveKept = versions && (versions.current + versions.noncurrent > 0 || versions.incomplete);
   if (!mayHaveKept) return [`backups keep it until you run: ${command}`];
-  const narrower = "blob" in place || !isPrefix(place) ? "" : " To spare them, erase only the deleted keys.";
+  const option = "--deleted-or-not, which also erases the saved history of what this purge has kept";
+  const ways = "blob" in place || !isPrefix(place) ? `Add ${option}` : `Name only the deleted keys, or add ${option}`;
   return [
-    "WARNING: an erasure from the backup also removes the current and noncurrent versions that this purge has kept, " +
-      `with all their saved history.${narrower}`,
     `backups keep the purged versions until you run: ${command}`,
+    `That command refuses a place that still has objects. ${ways}`,
   ];
 }
 

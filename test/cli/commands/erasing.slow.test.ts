@@ -105,14 +105,12 @@ test("cask purge erases all buckets for a script only with --all --yes", async (
   await cask("undelete", "docs/draft");
 });
 
-test("cask purge warns that an erasure from the backup also removes what it has kept", async () => {
+test("cask purge says how to erase a place from the backup if it has kept objects there", async () => {
   await put("docs/env", "a secret");
   await put("docs/page", "a page");
   await cask("rm", "docs/env");
-  expect(await cask("purge", "docs", "--yes")).toContain("also removes the current and noncurrent versions");
-  const ofOneKey = await cask("purge", "docs/env", "--yes");
-  expect(ofOneKey).not.toContain("WARNING");
-  expect(ofOneKey).toContain("unfinished multipart upload");
+  expect(await cask("purge", "docs", "--yes")).toContain("Name only the deleted keys, or add --deleted-or-not");
+  expect(await cask("purge", "docs/env", "--yes")).not.toContain("--deleted-or-not");
 });
 
 test("cask purge says that it erases what is left of a blob without a ban", async () => {
