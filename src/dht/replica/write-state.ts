@@ -447,7 +447,7 @@ export class WriteState {
 
 /** Free bytes do not help without free inodes, or when a quota is used up. */
 const REASONS: Readonly<Record<string, string>> = {
-  ENOENT: "its data folder is missing. Mount its disk, and restart the node",
+  ENOENT: "its data folder is missing. Mount its disk",
   ENOSPC: "its disk is full or has no free inodes (df -i). Delete objects, or use a larger disk",
   EDQUOT: "the disk quota of its user is used up. Delete objects, or raise the quota",
 };

@@ -30,7 +30,7 @@ function writerOn(
   { calls, handle }: ReturnType<typeof disk>,
   maxSegmentBytes = 1e9,
   areWritesSynced = false,
-  isInPlace = true,
+  place = { hasSegment: true },
 ) {
   return new SegmentWriter(
     {
@@ -38,7 +38,7 @@ function writerOn(
         calls.push("create");
         return stub({ handle, segment: { id: 1, endBytes: 64, salt: SegmentSalt.make(new SeededRandom(1)) } });
       },
-      sizeInPlace: async ({ segment }) => (isInPlace ? segment.endBytes : null),
+      sizeInPlace: async ({ segment }) => (place.hasSegment ? segment.endBytes : null),
       onTruncated: () => void calls.push("truncated"),
       maxSegmentBytes,
       areWritesSynced,
@@ -72,13 +72,18 @@ test("a write that syncs itself gives up its segment when it fails", async () =>
   expect(on.calls.join(" ")).toBe("create write truncate sync close create write 1");
 });
 
-test("a segment that is out of place takes no record, and no other takes its place", async () => {
+test("a segment that is out of place takes no record until it is back, and no other takes its place", async () => {
   const on = disk();
-  const writer = writerOn(on, 1e9, true, false);
+  const place = { hasSegment: false };
+  const writer = writerOn(on, 1e9, true, place);
   await writer.beginSegment();
   await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   await expect(writer.append(blob(1))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
-  expect(on.calls.join(" ")).toBe("create close");
+  await expect(writer.beginSegment()).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  expect(on.calls.join(" ")).toBe("create");
+  place.hasSegment = true;
+  await writer.append(blob(1));
+  expect(on.calls.join(" ")).toBe("create write 1");
 });
 
 test("waiting records share a sync up to 1 MiB, and a full segment is closed", async () => {

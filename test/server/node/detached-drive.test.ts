@@ -33,28 +33,27 @@ async function withNode(folder: string, use: (send: Send) => Promise<void>): Pro
 }
 
 test.each(["", "data"])(
-  "a node in drive/%s acknowledges and writes nothing while that is detached",
+  "a node in drive/%s acknowledges and writes nothing while that is detached, and recovers when it is back",
   async (below) => {
     const drive = join(await folders.make(), "drive");
     await withNode(join(drive, below), async (send) => {
       for (const name of ["a", "other"]) expect((await send("PUT", `/files/docs/${name}`, "content")).ok).toBe(true);
       detach(drive);
+      // This upload reaches the segment, because the node has not noticed anything yet.
+      expect((await send("POST", "/", "the first blob")).ok).toBe(false);
       // The first failure would start the repair of the database file.
       for (let i = 0; i < 3; i++) expect((await send("PUT", `/files/docs/${i}`, "content")).ok).toBe(false);
-      // It may still reach the open database on the drive.
-      expect((await send("DELETE", "/files/docs/other")).ok).toBe(false);
+      // It may still reach the open database on the drive, which only a 503 allows.
+      expect((await send("DELETE", "/files/docs/other")).status).toBe(503);
       expect((await send("POST", "/", "a blob")).ok).toBe(false);
       expect(readdirSync(drive)).toEqual([]);
       rmdirSync(drive);
       renameSync(`${drive}-detached`, drive);
-      // The latter happens if an upload has got as far as the segment while that was away.
-      await until("the node accepts uploads again, or names the segment that needs a restart", async () => {
-        const response = await send("PUT", "/files/docs/b", "content");
-        return response.ok || /\.seg was deleted or replaced .* restart the node/.test(await response.text());
-      });
+      await until("the node accepts uploads again", async () => (await send("PUT", "/files/docs/b", "content")).ok);
     });
     await withNode(join(drive, below), async (send) => {
       expect(await (await send("GET", "/files/docs/a")).text()).toBe("content");
+      expect(await (await send("GET", "/files/docs/b")).text()).toBe("content");
       expect((await send("GET", "/files/docs/0")).status).toBe(404);
       expect((await send("PUT", "/files/docs/c", "content")).ok).toBe(true);
     });

@@ -30,10 +30,10 @@ function rootCause(error: unknown): unknown {
   return error instanceof CaskError && error.cause !== undefined ? rootCause(error.cause) : error;
 }
 
-/** Only a start can read what is at the path now. */
+/** Unless the same file returns, only a start can read what is at the path. */
 export function needsRestart(path: string): CaskError {
   return new CaskError(
     "STORAGE_FAILED",
-    `${path} was deleted or replaced while the node was running: restart the node`,
+    `${path} was deleted or replaced while the node was running: restart the node, or mount its drive if that is detached`,
   );
 }

@@ -1,7 +1,7 @@
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { endOfTick } from "../../../core/async/end-of-tick.ts";
-import { type CaskError, systemCode } from "../../../core/errors.ts";
+import { systemCode } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import { MIB } from "../../../core/limits.ts";
 import { writeAll } from "../fs/file-system.ts";
@@ -73,10 +73,6 @@ export class SegmentWriter {
   private active: ActiveSegment | undefined;
   private waiting: Waiting[] = [];
   private running: Promise<void> | undefined;
-  /**
-   * The segment was deleted or replaced. If that goes for the data folder, only a restart can read what is there now.
-   */
-  private misplaced: CaskError | undefined;
   /** The encoded batch. Reused, because only one is written at a time. */
   private memory = Buffer.alloc(0);
   private zeros = new ZerosAhead();
@@ -101,10 +97,7 @@ export class SegmentWriter {
 
   /** Like `beginSegment`, even if the last segment is gone. The caller must know that the folder is still in place. */
   abandonSegment(): Promise<void> {
-    return this.enqueue([], async () => {
-      await this.changeTo(await this.options.create());
-      this.misplaced = undefined;
-    });
+    return this.enqueue([], async () => this.changeTo(await this.options.create()));
   }
 
   private enqueue(records: readonly NewRecord[], change?: () => Promise<void>): Promise<void> {
@@ -164,7 +157,6 @@ export class SegmentWriter {
 
   private async write(batch: readonly Waiting[]): Promise<void> {
     if (batch[0]?.change) return batch[0].change().then(batch[0].resolve);
-    if (this.misplaced) throw this.misplaced;
     const bytes = batch.reduce((sum, each) => sum + each.bytes, 0);
     if (this.active) await this.checkBeforeAppending(this.active);
     const { segment, handle } = await this.segmentFor(bytes);
@@ -200,25 +192,21 @@ export class SegmentWriter {
    * Appending to a truncated file would restore its size, and leave a hole where the lost records were. Neither an
    * inspection nor the next start would then see the loss. So this check must end before the write begins, and such a
    * file is left as it is.
+   *
+   * A segment that is out of place stays the active one, so every write fails until that very file is back, as it is
+   * after a remount. A new segment might land in a folder that has replaced the data folder.
    */
   private async checkBeforeAppending(active: ActiveSegment): Promise<void> {
-    const sizeBytes = await this.sizeOrThrow(active).catch(async (error: unknown) => {
+    const sizeBytes = await this.options.sizeInPlace(active).catch(async (error: unknown) => {
       await this.changeTo(undefined).catch(() => undefined); // the callers get the first error
       throw error;
     });
+    if (sizeBytes === null) throw needsRestart(active.segment.path);
     if (sizeBytes >= active.segment.endBytes) return;
     this.options.onTruncated(active.segment);
     // A full disk has no room for another segment, but must still take deletions.
     const next = await this.options.create().catch(() => undefined);
     if (next) await this.changeTo(next);
-  }
-
-  /** Rejects if the segment is out of place. */
-  private async sizeOrThrow(active: ActiveSegment): Promise<number> {
-    const sizeBytes = await this.options.sizeInPlace(active);
-    if (sizeBytes !== null) return sizeBytes;
-    this.misplaced = needsRestart(active.segment.path);
-    throw this.misplaced;
   }
 
   /** Encodes the batch into `memory`. */
@@ -246,8 +234,9 @@ export class SegmentWriter {
 
   /** The new segment comes first: on a full disk, deletions may still fit into the former one. */
   private async replaceSegment(): Promise<void> {
-    if (this.misplaced) throw this.misplaced;
-    if (this.active) await this.sizeOrThrow(this.active);
+    if (this.active && (await this.options.sizeInPlace(this.active)) === null) {
+      throw needsRestart(this.active.segment.path);
+    }
     await this.changeTo(await this.options.create());
   }
 

@@ -84,7 +84,11 @@ function runInPlace(table: MetadataTable, { calls, isSynced }: TableCalls): Tabl
   if (needsFiles) table.exec(UNDO_IN_MEMORY);
   if (table.isInPlace()) return results;
   return results.fill(
-    failure(new Error("its file was deleted or replaced while the node was running: restart the node")),
+    failure(
+      new Error(
+        "its file was deleted or replaced while the node was running: restart the node, or mount its drive if that is detached",
+      ),
+    ),
   );
 }
 
