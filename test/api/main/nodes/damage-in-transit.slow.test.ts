@@ -128,3 +128,20 @@ test("a range without frames is not passed on", async () => {
   const outcome = await download("source", RANGE).catch(() => null);
   expect(outcome === null || outcome.equals(IN_RANGE)).toBe(true);
 });
+
+test.each([
+  ["a range", RANGE],
+  ["a whole object", undefined],
+])("UploadPartCopy stores no part if %s arrives damaged and without frames", async (_what, CopySourceRange) => {
+  const { Key, UploadId } = await s3.send(new S3.CreateMultipartUploadCommand({ Bucket, Key: "unframed" }));
+  const upload = { Bucket, Key, UploadId };
+  const source = { CopySource: `${Bucket}/source`, CopySourceRange };
+  network.hidesFrames = true;
+  network.flipAt = MIB;
+  network.keepsFlipping = true;
+
+  await expect(s3.send(new S3.UploadPartCopyCommand({ ...upload, ...source, PartNumber: 1 }))).rejects.toThrow();
+
+  const { Parts = [] } = await s3.send(new S3.ListPartsCommand(upload));
+  expect(Parts).toEqual([]);
+});
