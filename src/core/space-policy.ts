@@ -10,7 +10,7 @@ import { MIB } from "./limits.ts";
  * - `extra-replica`: a replica beyond CASK_REPLICATION, which the default of CASK_MAX_REPLICATION tolerates.
  * - `rebalance`: a replica that moves to its owner, or stands in for one on a node that is down or short of space.
  * - `history`: deleted and overwritten objects, with CASK_HISTORY_GIVES_WAY.
- * - `repair`: a replica that a blob lacks although no node is missing.
+ * - `repair`: a replica that a blob lacks although no node is missing, or that a drain needs.
  * - `upload`: a replica of a client's upload.
  * - `rescue`: another replica of a blob that is left on one machine.
  * - `stage`: a large upload on its way through this node.
@@ -33,6 +33,8 @@ export interface VolumeSize {
   readonly totalBytes: number;
   /** CASK_KEEP_FREE. */
   readonly keepFreeBytes: number;
+  /** Repair stops before history gives way. */
+  readonly sparesHistory?: boolean;
 }
 
 export interface VolumeSpace extends VolumeSize {
@@ -60,6 +62,7 @@ export function reserveFor(use: SpaceUse, volume: VolumeSize): number {
     case "history":
       return reserveForAllUploads(volume) + historyMarginOf(volume);
     case "repair":
+      if (volume.sparesHistory) return reserveFor("history", volume) + historyMarginOf(volume) / 2;
       // Less than for history, or a volume that history keeps full could never catch up after a restart.
       return reserveForAllUploads(volume) + historyMarginOf(volume) / 2;
     case "upload":
@@ -149,6 +152,7 @@ export function isShortOf(use: Shortage, shortage: Shortage | undefined): boolea
 export function admitsReplica(purpose: ReplicaPurpose, sizeBytes: number, volume: VolumeSpace): boolean {
   if (roomFor(purpose, volume) < 0) return false;
   if (purpose === "rebalance") return sizeBytes <= roomFor("history", volume);
+  if (purpose === "repair" && volume.sparesHistory && sizeBytes > roomFor("history", volume)) return false;
   // With a small CASK_KEEP_FREE, handover begins before uploads stop, and would send the replica away again.
   if (purpose === "repair") return sizeBytes <= Math.min(roomFor("upload", volume), -handoverBytesOf(volume));
   if (purpose === "rescue") return sizeBytes <= roomFor("reclaim", volume) - ballastBytesOf(volume);

@@ -55,6 +55,8 @@ export interface WriteStateHooks {
   /** See `WriteState.makeRoom`. */
   makeRoom(sizeBytes: number): Promise<void>;
   onShortageChange(): void;
+  /** See `VolumeSize`. */
+  sparesHistory(): boolean;
 }
 
 export interface WriteStateOptions extends Services, WriteStateHooks {
@@ -155,6 +157,7 @@ export class WriteState {
       freeBytes,
       totalBytes: this.space.totalBytes ?? Number.POSITIVE_INFINITY,
       keepFreeBytes: this.options.keepFreeBytes,
+      sparesHistory: this.options.sparesHistory(),
     };
   }
 

@@ -84,6 +84,7 @@ export class Wiring {
   readonly writes: WriteStateHooks = {
     makeRoom: (sizeBytes) => this.parts?.reclaimer.makeRoom(sizeBytes) ?? Promise.resolve(),
     onShortageChange: () => this.parts?.announceWorker?.wake(),
+    sparesHistory: () => this.parts?.reclaimer.sparesHistory ?? false,
   };
 
   readonly repairQueue: RepairQueueHooks = {

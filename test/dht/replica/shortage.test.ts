@@ -7,7 +7,7 @@ import { IDLE } from "../../support/fakes/unwired.ts";
 const GIB = 2 ** 30;
 
 /** A drive of 101 GiB with the default CASK_KEEP_FREE. */
-async function driveWith(freeGib: number, writeable = true) {
+async function driveWith(freeGib: number, { writeable = true, sparesHistory = false } = {}) {
   const clock = new ManualClock();
   const backend = { space: async () => ({ freeBytes: freeGib * GIB, totalBytes: 101 * GIB }) };
   const writes = new WriteState({
@@ -15,6 +15,7 @@ async function driveWith(freeGib: number, writeable = true) {
     backend,
     keepFreeBytes: GIB,
     writeable,
+    sparesHistory: () => sparesHistory,
     clock,
     log: silentLogger(),
   });
@@ -43,7 +44,7 @@ test.each([
 });
 
 test("a full node with CASK_WRITEABLE=false neither offers nor accepts a rescue", async () => {
-  const { writes, store } = await driveWith(0.8, false);
+  const { writes, store } = await driveWith(0.8, { writeable: false });
   expect(writes.shortage).toBe("rescue");
   await expect(store("rescue")).rejects.toThrow("CASK_WRITEABLE");
 });
@@ -55,4 +56,21 @@ test("a replica that is too large makes peers look elsewhere for ten minutes", a
   await clock.advance(600_000);
   await writes.look();
   expect(writes.shortage).toBe("extra-replica");
+});
+
+describe("during a drain", () => {
+  const DRAIN = { sparesHistory: true };
+
+  test("repair stops before history gives way at 2.1 GiB, and uploads go on", async () => {
+    const { writes, store } = await driveWith(2.5, DRAIN);
+    expect(writes.shortage).toBe("repair");
+    await expect(store("repair")).rejects.toMatchObject({ code: "NO_SPACE" });
+    await store("upload");
+  });
+
+  test("the last replica of repair does not reach into the space of history", async () => {
+    const { store } = await driveWith(3, DRAIN);
+    await expect(store("repair", GIB)).rejects.toMatchObject({ code: "NO_SPACE" });
+    await store("repair", 0.8 * GIB);
+  });
 });

@@ -42,7 +42,7 @@ async function aboutSpace(context: OperatorContext, retired: string, survey: Sur
   if (!shortfallBytes) return [];
   return [
     `The other machines lack about ${formatBytes(shortfallBytes)} for its replicas. ` +
-      "Add space now: repair may use nearly all that is left, and old history is deleted to make room.",
+      "Add space now: a drain waits for it, and the repair of lost replicas deletes old history to make room.",
   ];
 }
 
@@ -127,7 +127,8 @@ export function refusalToDrain(context: OperatorContext, survey: Survey, uuids: 
   return drainRefusal(view, leaving) ?? view.disagreements[0] ?? null;
 }
 
-async function capacityRefusal(
+/** Returns why the data of these nodes would probably find no room, or null. */
+export async function capacityRefusal(
   context: OperatorContext,
   survey: Survey,
   uuids: readonly string[],
@@ -137,9 +138,8 @@ async function capacityRefusal(
   const shortfallBytes = isUnderWay ? 0 : shortfallWithout(uuids, survey, await readObjectSizes(context));
   if (!shortfallBytes) return null;
   return (
-    `its data does not fit on the other machines, which lack about ${formatBytes(shortfallBytes)} of space. ` +
-    'Add a drive or a machine first, or delete objects and run "cask purge". ' +
-    "With --force, the drain begins anyway, and may cost old history"
+    `its data does not fit on the other drives, which lack about ${formatBytes(shortfallBytes)} of space. ` +
+    'Add a drive or a machine first, or delete objects and run "cask purge"'
   );
 }
 

@@ -28,7 +28,7 @@ import { openApi } from "./openapi.ts";
 import { fields, operation } from "./operation.ts";
 import { answerOrphans } from "./orphans.ts";
 import { policyRoutes } from "./policies.ts";
-import { doubtAboutDrain, refusalToDrain, retireMachine } from "./retire.ts";
+import { capacityRefusal, doubtAboutDrain, refusalToDrain, retireMachine } from "./retire.ts";
 import { answerUsage } from "./usage.ts";
 import { answerVerify } from "./verify.ts";
 import { webhookRoutes } from "./webhooks.ts";
@@ -164,7 +164,10 @@ async function drain(context: OperatorContext, req: Request, res: Response): Pro
   const { drain } = context.antiEntropy;
   const own = [context.cluster.uuid];
   if (cancel === "true") await drain.cancel();
-  else if (waitedMs === undefined) await drain.begin(refusalToDrain(context, await takeSurvey(context), own));
+  else if (waitedMs === undefined) {
+    const survey = await takeSurvey(context);
+    await drain.begin(refusalToDrain(context, survey, own) ?? (await capacityRefusal(context, survey, own)));
+  }
   const isDone = drain.status().state === "done";
   const doubt = isDone ? await doubtAboutDrain(context, own, waitedMs) : null;
   const progress = { ...drain.status(), ...(doubt !== null && { state: "draining", text: doubt }) };

@@ -57,6 +57,15 @@ export class SpaceReclaimer {
     this.options = options;
   }
 
+  /**
+   * Whether repair must stop before history gives way. A drain sends its replicas as repairs, but their blobs are in no
+   * danger while the draining node runs.
+   */
+  get sparesHistory(): boolean {
+    const { historyGivesWay, view } = this.options;
+    return historyGivesWay && view().nodes.some(({ live, draining }) => live && draining);
+  }
+
   /** Waits only while an upload of this size does not fit and deleted versions can be collected. Never rejects. */
   async makeRoom(sizeBytes: number): Promise<void> {
     const { writes, historyGivesWay, clock } = this.options;

@@ -134,3 +134,13 @@ describe("a node with room, beside a peer that has none for metadata,", () => {
     expect(removeEarly).not.toHaveBeenCalled();
   });
 });
+
+test.each([
+  { peer: { live: true, draining: true }, historyGivesWay: true, sparesHistory: true },
+  { peer: { live: true, draining: false }, historyGivesWay: true, sparesHistory: false },
+  { peer: { live: false, draining: true }, historyGivesWay: true, sparesHistory: false },
+  { peer: { live: true, draining: true }, historyGivesWay: false, sparesHistory: false },
+])("repair spares the history only while a running node drains: %j", ({ peer, historyGivesWay, sparesHistory }) => {
+  const reclaimer = new SpaceReclaimer(stub({ view: () => ({ nodes: [peer] }), historyGivesWay }));
+  expect(reclaimer.sparesHistory).toBe(sparesHistory);
+});
