@@ -28,6 +28,8 @@ export interface HandoverOptions extends TrimOptions {
   readonly rate: Pick<RateLimit, "take">;
   /** Makes compaction reclaim all deleted data, however little a segment has. */
   readonly beginErasure: () => void;
+  /** Resolves with whether that node has stored all metadata changes of this one. Never rejects. */
+  readonly pushMetadata: (uuid: string) => Promise<boolean>;
 }
 
 /** A replica of this node, and what the other nodes have said about its blob. */
@@ -72,9 +74,10 @@ export class Handover {
     if (wantedBytes <= 0 && !writes.isMetadataStuck) return "idle";
 
     const keys = inventory.keysIn({ from: this.next, to: undefined }, VOUCH_KEYS_MAX_COUNT);
+    const informed = writes.isMetadataStuck ? await this.informPeers(view) : [];
     const answers = await askForReplicas(keys, (key) => [view.ownNode, ...candidatesFor(key, view)], { log, signal });
     const replicas = [...answers].flatMap(([key, statuses]) => replicaOf(key, statuses, view) ?? []);
-    const hasRemoved = writes.isMetadataStuck && (await this.removeDeleted(replicas, view, signal));
+    const hasRemoved = writes.isMetadataStuck && (await this.removeDeleted(replicas, informed, view, signal));
     this.needsErasure ||= hasRemoved;
     if (hasRemoved || (await this.move(replicas, wantedBytes, view, signal))) {
       await writes.look(0);
@@ -86,6 +89,13 @@ export class Handover {
     if (this.needsErasure) this.options.beginErasure();
     this.needsErasure = false;
     return "idle";
+  }
+
+  /** Returns the peers that know all that this node knows. Only what they answer afterwards reflects that. */
+  private async informPeers(view: ClusterView): Promise<ViewNode[]> {
+    const peers = view.nodes.filter((node) => node !== view.ownNode && mayBeWitness(node));
+    const areInformed = await Promise.all(peers.map(({ uuid }) => this.options.pushMetadata(uuid)));
+    return peers.filter((_peer, i) => areInformed[i]);
   }
 
   /** How much to move now. */
@@ -129,11 +139,11 @@ export class Handover {
   }
 
   /** Returns whether it removed any. A failure stops nothing, because another removal may make room for that one. */
-  private async removeDeleted(replicas: readonly Replica[], view: ClusterView, signal: AbortSignal): Promise<boolean> {
+  private async removeDeleted(replicas: readonly Replica[], informed: readonly ViewNode[], view: ClusterView, signal: AbortSignal): Promise<boolean> {
     const { localPeer, log } = this.options;
     let hasRemoved = false;
     for (const replica of replicas) {
-      if (!(await this.isDeletedElsewhere(replica, view, signal))) continue;
+      if (!(await this.isDeletedElsewhere(replica, informed, view, signal))) continue;
       try {
         await localPeer.remove(replica.key);
         hasRemoved = true;
@@ -155,17 +165,16 @@ export class Handover {
    * stored again with a write quorum, so with a quorum of two, this is not its only replica.
    *
    * Unlike a drain, it can't ask its own row whether the blob is in use: this node stores no deletion any more, so its
-   * rows would protect exactly the blobs that it must get rid of. That leaves a gap. A rebuild from footers can
-   * revive a version whose blob the peers have collected, and they refuse that blob until they have pulled the revived
-   * row. If this node's disk fills up in that time, it deletes the replica. What it loses
-   * then is an object that had been deleted, and whose keep period had passed. `docs/recovery.md` states that limit.
+   * rows would protect exactly the blobs that it must get rid of. But a rebuild from footers can revive a version whose
+   * blob the peers have collected, and they refuse that blob until they have the revived row. So a witness must be one of
+   * the `informed`, which had all rows of this node before they were asked.
    *
    * `view` must be the one in which the peers were asked. In a later one, the cluster may have shrunk to this node.
    */
-  private async isDeletedElsewhere(replica: Replica, view: ClusterView, signal: AbortSignal): Promise<boolean> {
+  private async isDeletedElsewhere(replica: Replica, informed: readonly ViewNode[], view: ClusterView, signal: AbortSignal): Promise<boolean> {
     if (replica.holders.some(knowsDeletions)) return false;
     const neededCount = neededWitnessCount(view);
-    const witnesses = replica.lacking.filter(knowsDeletions).slice(0, neededCount);
+    const witnesses = replica.lacking.filter((node) => informed.includes(node)).slice(0, neededCount);
     if (witnesses.length < neededCount) return false;
     for (const node of witnesses) if ((await this.offer(replica, node, signal)) !== "deleted") return false;
     return true;
@@ -193,8 +202,12 @@ export class Handover {
 
 /** Whether enough nodes run to tell one that can't store metadata which of its replicas are deleted. */
 export function hasWitnesses(view: ClusterView): boolean {
-  const witnesses = view.nodes.filter((node) => node.live && mayReceive(node) && knowsDeletions(node));
+  const witnesses = view.nodes.filter(mayBeWitness);
   return witnesses.length >= neededWitnessCount(view);
+}
+
+function mayBeWitness(node: ViewNode): boolean {
+  return node.live && mayReceive(node) && knowsDeletions(node);
 }
 
 function neededWitnessCount(view: ClusterView): number {

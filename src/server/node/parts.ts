@@ -212,7 +212,7 @@ function buildAntiEntropy({ config, opened, metrics, replicas, members, ...parts
 }
 
 function buildHandover(
-  { config, opened, replicas, members, metrics, rates, clock, random, log }: Built,
+  { config, opened, replicas, members, objectLayer, metrics, rates, clock, random, log }: Built,
   { workers }: AntiEntropy,
 ): Worker {
   const handover = new Handover({
@@ -221,6 +221,7 @@ function buildHandover(
     view: () => members.cluster.view(),
     rate: rates.newLimit("CASK_REPAIR_RATE"),
     beginErasure: () => opened.segments?.beginErasure(),
+    pushMetadata: (uuid) => objectLayer.replicator.pushTo(uuid),
     graceMs: config.CASK_TRIM_GRACE,
     dryRun: config.CASK_TRIM_DRY_RUN,
     onDeleted: () => metrics.rebalanceDeletes.inc(),

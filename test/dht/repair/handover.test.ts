@@ -33,6 +33,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
   const nothing = async () => undefined;
   const volume = { freeBytes: 99, keepFreeBytes: 200, totalBytes: 1_000 };
   const clock = new ManualClock();
+  const pushMetadata = jest.fn(async (_uuid: string) => true);
   const handover = new Handover(
     stub({
       ...IDLE.handover,
@@ -48,6 +49,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
       inventory: { ready: true, keysIn: () => [...own.blobs.keys()] },
       writes: { volume, soonFreeBytes: 0, isMetadataStuck, look: nothing },
       rate: { take: nothing },
+      pushMetadata,
       graceMs,
       onDeleted: nothing,
       clock,
@@ -55,7 +57,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
       log: silentLogger(),
     }),
   );
-  return { own, b, c, spare, clock, views, step: () => handover.step(new AbortController().signal) };
+  return { own, b, c, spare, clock, views, pushMetadata, step: () => handover.step(new AbortController().signal) };
 }
 
 function purge(peer: FakePeer): void {
@@ -117,6 +119,29 @@ describe("a node that can't write metadata", () => {
     purge(c);
     await step();
     expect(own.blobs.size).toBe(0);
+  });
+
+  test("keeps its replicas while its peers lack its own rows, which may have revived them", async () => {
+    const { own, b, c, spare, pushMetadata, step } = setUp(STUCK);
+    for (const peer of [b, c, spare]) purge(peer);
+    pushMetadata.mockImplementation(async (uuid) => uuid === "b");
+    await step();
+    expect(own.blobs.size).toBe(2);
+  });
+
+  test("keeps the replicas that its peers accept again once they have its rows", async () => {
+    const { own, b, c, spare, pushMetadata, step } = setUp(STUCK);
+    const peers = [b, c, spare];
+    for (const peer of peers) {
+      peer.blobs.clear();
+      for (const bytes of BLOBS) peer.deletions.set(keyOfBytes(bytes), "collected");
+    }
+    pushMetadata.mockImplementation(async (uuid) => {
+      peers.find((peer) => peer.uuid === uuid)?.deletions.clear();
+      return true;
+    });
+    await step();
+    expect(own.blobs.size).toBe(2);
   });
 
   test("keeps its replicas if the cluster shrinks to this node during the step", async () => {

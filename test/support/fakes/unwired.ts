@@ -44,7 +44,7 @@ export const IDLE = {
   heartbeat: { onClusterId: () => undefined },
   incoming: { assertSameCluster: async () => undefined },
   feedQuery: { authorize: () => undefined },
-  handover: { beginErasure: () => undefined },
+  handover: { beginErasure: () => undefined, pushMetadata: async () => true },
   repair: { refusals: NO_REFUSALS },
   reconcile: {
     refusals: NO_REFUSALS,

@@ -365,6 +365,16 @@ export class Replicator {
     return link.answer?.hasMetadata ? [] : this.pull("all");
   }
 
+  /** Resolves with whether the peer has stored all changes that this node has now. It needs no room on this node. */
+  async pushTo(uuid: string): Promise<boolean> {
+    if (!this.members.everyone.some((each) => each.uuid === uuid)) return false;
+    let isStored = false;
+    const announcing = this.exchange.link(uuid).announce.run().then(() => {
+      isStored = true;
+    });
+    return untilAny(this.options.clock, PATIENCE_MS, [announcing], () => isStored);
+  }
+
   /** Like `exchangeWith`, for all nodes that gossip reports as running. It gives up on those that stay silent. */
   async exchangeWithRunning(): Promise<void> {
     const { view, clock } = this.options;

@@ -4,6 +4,7 @@ import type { StepResult } from "../../../core/async/worker.ts";
 import { CaskError, hasCode, messageOf } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import type { Services } from "../../../core/services.ts";
+import type { ClusterView } from "../../../dht/cluster/cluster-view.ts";
 import type { ForegroundLoad } from "../../../dht/repair/foreground-load.ts";
 import type { Footer } from "../../../dht/replica/footer.ts";
 import type { Inventory } from "../../../dht/storage/inventory.ts";
@@ -57,6 +58,7 @@ export interface ScanOptions {
 }
 
 export interface OrphansOptions extends Services {
+  readonly view: () => ClusterView;
   readonly metastore: MetadataStore;
   readonly replicator: Pick<Replicator, "write" | "pull">;
   readonly buckets: Pick<Buckets, "history">;
@@ -134,6 +136,7 @@ export class Orphans {
       const versions = read.filter((each) => each !== null && each !== "unreadable");
       const unknown = await this.unknown(versions, signal);
       const chosen = unknown.filter((each) => !isInternal(each) && [null, each.bucket].includes(bucket));
+      if (restore) this.assertAllTakeMetadata();
       const found = await Promise.all(
         discard
           ? chosen.filter(({ id }) => discard.includes(id)).map((each) => this.discard(each))
@@ -149,6 +152,20 @@ export class Orphans {
     }
     if (restore) log.warn({}, `an operator restored the metadata of ${restored} objects from their footers`);
     if (restore || discard) await replicator.write(NO_CHANGE);
+  }
+
+  /**
+   * A node without room for metadata would not learn of a revived version. It deletes the replicas that its peers have
+   * collected, and those may be the last ones of that version (`dht/repair/handover.ts`).
+   */
+  private assertAllTakeMetadata(): void {
+    const full = this.options.view().nodes.filter(({ live, shortage }) => live && shortage === "metadata");
+    if (full.length === 0) return;
+    const urls = full.map(({ baseUrl }) => baseUrl).join(", ");
+    throw new CaskError(
+      "NO_SPACE",
+      `the rebuild has stopped, because these nodes have no room for metadata: ${urls}. Add space there, and repeat it`,
+    );
   }
 
   /** Returns the versions without a row. Replicas may arrive before their metadata, so it pulls from all members. */

@@ -86,8 +86,10 @@ describe("the footers of replicas", () => {
       chunks: (start: number) => streamOf(blobs[key]?.subarray(start)),
       close,
     });
+    const peer = { baseUrl: "http://peer", live: true, shortage: "upload" };
     const found = new Orphans(
       stub({
+        view: () => ({ nodes: [peer] }),
         log,
         clock: { sleep, nowMs: () => 0 },
         rate: { take: waits.rate },
@@ -102,8 +104,20 @@ describe("the footers of replicas", () => {
         backend: { keys: () => streamOf(...blobs.keys()), get, ready: true, count: blobs.length, added },
       }),
     );
-    return { waits, sleep, log, close, found };
+    return { waits, sleep, log, close, peer, found };
   }
+
+  test("are listed, but not restored, while a node has no room for metadata", async () => {
+    const { waits, peer, found } = withBlobs(footer("a"));
+    peer.shortage = "metadata";
+    await expect(listOf(found.scan({ restore: true, bucket: null }, signal))).rejects.toMatchObject({
+      code: "NO_SPACE",
+      message: expect.stringContaining("http://peer"),
+    });
+    expect(waits.disk).not.toHaveBeenCalled();
+    const [listed] = await listOf(found.scan({ restore: false, bucket: null }, signal));
+    expect(listed?.found).toHaveLength(1);
+  });
 
   test.each(["clients", "rate", "members", "disk", "quorum"] as const)(
     "are restored after waiting for the %s, and a long one is read twice",
