@@ -4,7 +4,7 @@ import { forEachOf } from "../../core/async/concurrently.ts";
 import { eachWithTimeout, withTimeout } from "../../core/async/deadlines.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { patient } from "../../core/async/patient-clock.ts";
-import { asCaskError, CaskError } from "../../core/errors.ts";
+import { asCaskError, CaskError, messageOf } from "../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import type { KeyDigest, KeyRange } from "../../core/key-range.ts";
 import { KEYS_PAGE_MAX_COUNT, LOCAL_READ_TIMEOUT_MS, PEER_STALL_TIMEOUT_MS } from "../../core/limits.ts";
@@ -41,6 +41,7 @@ import { Fingerprints, fingerprintOf } from "./fingerprints.ts";
 import { endsWithFooter, FooterCheck } from "./footer.ts";
 import { InTransit } from "./in-transit.ts";
 import { LostReplica, statusOfError } from "./lost-replica.ts";
+import { type BlockSource, mendedChunks } from "./mended-chunks.ts";
 import { ReadDeadlines } from "./read-deadlines.ts";
 import { ReplicaReader } from "./replica-reader.ts";
 import { isStage, stageInTime } from "./staged-upload.ts";
@@ -55,7 +56,12 @@ const REMOVAL_ATTEMPTS_COUNT = 5;
 
 const FRESH_MS = 1_000;
 
-export interface LocalPeerOptions {
+export interface LocalPeerHooks {
+  /** The other nodes that are likely to have a replica, and can send a range of it. */
+  otherHolders(key: Key): readonly BlockSource[];
+}
+
+export interface LocalPeerOptions extends LocalPeerHooks {
   readonly uuid: string;
   readonly backend: Backend & Pick<Inventory, "digest" | "keysIn" | "wasHere" | "lacks">;
   /** True after a disk was replaced: a missing blob may have been stored here. */
@@ -91,6 +97,8 @@ export class LocalPeer implements Peer {
   });
   /** Deletes with an unknown outcome. Until it is known, the key stays marked. */
   private readonly unresolved = new Map<Key, Generation>();
+  /** The running calls of `mend`, which all readers that find the same damage share. */
+  private readonly mending = new Map<Key, Promise<void>>();
 
   constructor(options: LocalPeerOptions) {
     this.options = { ...options, clock: patient(options.clock) };
@@ -437,8 +445,43 @@ export class LocalPeer implements Peer {
   }
 
   private async hashed(key: Key, generation: Generation, result: "verified" | "corrupt"): Promise<void> {
-    if (result === "corrupt") await this.isolate(key, generation);
-    else this.verifiedTimes.set(key, this.options.clock.wallMs());
+    if (result === "verified") {
+      this.verifiedTimes.set(key, this.options.clock.wallMs());
+      return;
+    }
+    this.verifiedTimes.delete(key);
+    const mending = this.mending.get(key) ?? this.mend(key, generation).finally(() => this.mending.delete(key));
+    this.mending.set(key, mending);
+    await mending;
+    await this.isolate(key, generation); // a mended replica has another generation
+  }
+
+  /**
+   * Replaces a large corrupt replica with its good blocks and those of other nodes. That must precede its quarantine:
+   * if the other replicas are damaged elsewhere, their nodes need the good blocks of this one. Never rejects.
+   */
+  private async mend(key: Key, generation: Generation): Promise<void> {
+    const { otherHolders, log } = this.options;
+    const sources = otherHolders(key);
+    if (sources.length === 0) return;
+    let blob: StoredBlob | null = null;
+    try {
+      blob = await this.open(key);
+      if (blob?.generation !== generation || isSmall(blob.sizeBytes)) return;
+      const corrupt = blob;
+      const known = await this.reader.fingerprintsOf(key, corrupt);
+      if (!known) return;
+      const { sizeBytes } = corrupt;
+      const read = (start: number, end: number) => this.inTimeChunks(key, corrupt.chunks(start, end));
+      const source = { sizeBytes, read: () => mendedChunks({ key, sizeBytes, known, read, sources }) };
+      const { outcome } = await this.put(key, source, undefined, "repair");
+      if (outcome === "replaced") this.noteQuarantined(key);
+      log.info({ key }, `mended the replica of ${key} with blocks from other nodes`);
+    } catch (error) {
+      log.warn({ key, err: error }, `could not mend the replica of ${key}, so repair must replace it: ${messageOf(error)}`);
+    } finally {
+      await blob?.close().catch(() => undefined); // it was only read
+    }
   }
 
   /** Moves a corrupt replica to quarantine. Returns whether it did. */
@@ -448,14 +491,18 @@ export class LocalPeer implements Peer {
     try {
       const move = this.mutex.run(key, () => backend.quarantine(key, generation));
       if (!(await this.withTimeout(move, PEER_STALL_TIMEOUT_MS))) return false;
-      log.error({ key }, `the replica of ${key} is corrupt and was moved to quarantine`);
-      this.quarantinedCount++;
-      this.options.onQuarantined(key);
+      this.noteQuarantined(key);
       return true;
     } catch (error) {
       log.error({ key, err: error }, `the replica of ${key} is corrupt and could not be moved to quarantine`);
       return false;
     }
+  }
+
+  private noteQuarantined(key: Key): void {
+    this.options.log.error({ key }, `the replica of ${key} is corrupt and was moved to quarantine`);
+    this.quarantinedCount++;
+    this.options.onQuarantined(key);
   }
 
   private inTimeChunks(key: Key, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

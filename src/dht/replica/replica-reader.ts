@@ -106,7 +106,7 @@ export class ReplicaReader {
   }
 
   /** Returns the cached or stored fingerprints, or null if they are missing or damaged. Never rejects. */
-  private async fingerprintsOf(key: Key, blob: StoredBlob): Promise<Buffer | null> {
+  async fingerprintsOf(key: Key, blob: StoredBlob): Promise<Buffer | null> {
     const { fingerprints, readInTime, log } = this.options;
     const cached = fingerprints.get(key, blob.generation);
     if (cached || !blob.fingerprints) return cached;

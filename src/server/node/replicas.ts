@@ -62,6 +62,7 @@ export async function buildReplicas(
   const gaps = new ReplicaGaps(clock);
   const fates = storedFates(metastore);
   const localPeer = new LocalPeer({
+    ...wiring.localPeer,
     uuid: identity.uuid,
     backend,
     isIncomplete: () => identity.incomplete,

@@ -4,6 +4,7 @@ import type { Cluster, ClusterHooks } from "../../dht/cluster/cluster.ts";
 import type { IdentityHooks } from "../../dht/cluster/identity.ts";
 import type { AntiEntropy } from "../../dht/repair/anti-entropy.ts";
 import type { RepairQueueHooks } from "../../dht/repair/repair-queue.ts";
+import type { LocalPeerHooks } from "../../dht/replica/local-peer.ts";
 import type { WriteState, WriteStateHooks } from "../../dht/replica/write-state.ts";
 import type { InventoryHooks } from "../../dht/storage/inventory.ts";
 import type { StoredKeys } from "../../model/iam/stored-keys.ts";
@@ -85,6 +86,16 @@ export class Wiring {
     makeRoom: (sizeBytes) => this.parts?.reclaimer.makeRoom(sizeBytes) ?? Promise.resolve(),
     onShortageChange: () => this.parts?.announceWorker?.wake(),
     sparesHistory: () => this.parts?.reclaimer.sparesHistory ?? false,
+  };
+
+  readonly localPeer: LocalPeerHooks = {
+    otherHolders: (key) => {
+      if (this.parts === null) return [];
+      const view = this.parts.cluster.view();
+      // A Go node would have to send the whole blob for each range.
+      const others = view.order(key).filter(({ uuid, peer }) => uuid !== view.self && !peer.isGo);
+      return others.slice(0, 2 * view.maxReplication).map(({ peer }) => peer);
+    },
   };
 
   readonly repairQueue: RepairQueueHooks = {

@@ -31,7 +31,7 @@ export const IDLE = {
     reservedBytes: () => 0,
     metadata: { isFull: false, isStuck: false },
   },
-  localPeer: { fates: NO_FATES },
+  localPeer: { ...unwired().localPeer, fates: NO_FATES },
   sqliteFile: { onDamaged: () => undefined },
   segments: { hasRoomFor: async () => true },
   put: {

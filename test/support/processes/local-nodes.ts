@@ -13,6 +13,7 @@ const STATUS_TOKEN = "secret-of-boss";
 export async function startNodes(
   count: number,
   settings: Readonly<Record<string, string>> = {},
+  ownSettings: (index: number) => Readonly<Record<string, string>> = () => ({}),
 ): Promise<StartedNode[]> {
   const ports = await freePorts(2 * count);
   const urls = ports.slice(0, count).map((port) => `http://127.0.0.1:${port}`);
@@ -27,6 +28,7 @@ export async function startNodes(
         CASK_NEIGHBORS: urls.filter((other) => other !== url).join(),
         CASK_CLUSTER_SECRET: SECRET,
         ...settings,
+        ...ownSettings(i),
       }),
     ),
   );
