@@ -1,5 +1,7 @@
 import { reasonsToKeep } from "../../src/api/status/health/recovery.ts";
+import { assessHealth } from "../../src/api/status/health/health.ts";
 import { measureConclusively } from "../../src/api/status/snapshot.ts";
+import type { WriteState } from "../../src/dht/replica/write-state.ts";
 import { BlobSite } from "../support/sim/costs/blob-site.ts";
 import { EVENTS } from "../support/sim/health/events.ts";
 import { runHealth } from "../support/sim/health/run-health.ts";
@@ -15,6 +17,24 @@ test("what cask says about replicas and about stopping a machine is true in eigh
   }
   expect(EVENTS.filter((event) => !happened.includes(event))).toEqual([]);
 }, 240_000);
+
+test("the status names a drive whose test write outlasts its wait, but not one whose test ends", async () => {
+  const site = new BlobSite({ seed: 1, nodes: 3, variables: {} });
+  site.start(0, 1, 2);
+  await site.store(1, 1_000);
+  await site.cluster.pass(60_000);
+  const { status, clock } = site.host(0).run!;
+  const codesIfTestTakes = async (ms: number) => {
+    const endMs = clock.nowMs() + ms;
+    const isTesting = jest.spyOn(status.writes as WriteState, "isTestingDrive", "get");
+    isTesting.mockImplementation(() => clock.nowMs() < endMs);
+    const facts = await completeOn(site.cluster, "the status", measureConclusively(status));
+    isTesting.mockRestore();
+    return assessHealth(facts).notices.map(({ code }) => code);
+  };
+  expect(await codesIfTestTakes(3_000)).toEqual(["healthy"]);
+  expect(await codesIfTestTakes(60_000)).toEqual(["drive_slow"]);
+}, 60_000);
 
 test("a drain that ended before the other nodes lost their replicas counts only once they have them again", async () => {
   const site = new BlobSite({ seed: 1, nodes: 3, variables: { CASK_REPLICATION: 2, CASK_TRIM_GRACE: 1 } });

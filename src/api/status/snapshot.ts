@@ -39,6 +39,8 @@ export interface HealthFacts {
   readonly nodes: readonly ShownNode[];
   /** The cluster's capacity. It is missing until this node has all metadata. */
   readonly space?: ClusterSpace | undefined;
+  /** The nodes whose test write was still running after `measureConclusively` had waited for it in vain. */
+  readonly untestedDrives?: readonly string[];
 }
 
 /** Everything that the dashboard and `cask status` show at one moment. */
@@ -94,16 +96,20 @@ export async function measureConclusively(context: StatusContext, waitedMs?: num
   const { clock } = context;
   const begunMs = clock.nowMs();
   const cutoff: Cutoff = { atMs: begunMs - (waitedMs ?? 0), needsComparison: waitedMs !== undefined };
+  let untestedDrives: readonly string[] | undefined;
   for (;;) {
     const facts = await measureHealth(context, cutoff);
     const { reports, nodes } = facts.survey;
-    const isTesting = [...reports.values()].some(({ isTestingDrive }) => isTestingDrive);
+    const testing = [...reports].flatMap(([uuid, { isTestingDrive }]) => (isTestingDrive ? uuid : []));
+    const isTesting = testing.length > 0;
+    // A node that lacks CPU time gives its drive longer than this function waits.
+    untestedDrives = (untestedDrives ?? testing).filter((uuid) => testing.includes(uuid));
     const isComparing =
       nodes.every(({ isCaughtUp }) => isCaughtUp) &&
       nodes.some(({ isBehindCutoff, isUp, backlog }) => isBehindCutoff || (isUp && backlog === "unknown"));
     const isChecking = isComparing || nodes.some(awaitsAudit);
     const patienceMs = Math.max(isTesting ? DRIVE_TEST_WAIT_MS : 0, isChecking ? COMPARISON_WAIT_MS : 0);
-    if (clock.nowMs() >= begunMs + patienceMs) return facts;
+    if (clock.nowMs() >= begunMs + patienceMs) return { ...facts, untestedDrives };
     await clock.sleep(RETRY_MS);
   }
 }

@@ -35,6 +35,7 @@ export type NoticeCode =
   | "address_shared"
   | "metadata_stuck"
   | "drive_failing"
+  | "drive_slow"
   | "draining"
   | "drained"
   | "read_only"

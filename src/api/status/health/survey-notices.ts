@@ -48,7 +48,7 @@ export function aboutSecrets({ status, nodes }: HealthFacts): Notice[] {
 }
 
 /** The notices that a node has sent, and those that follow from its report or from its silence. */
-export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, survey }: HealthFacts): Notice[] {
+export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, survey, untestedDrives }: HealthFacts): Notice[] {
   const driveError = survey.driveErrors.get(uuid);
   if (driveError !== undefined) {
     const remedy = `If that lasts, replace its drive. Asked for its state, ${driveError}.`;
@@ -64,6 +64,10 @@ export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, surve
   if (overview.report.state.isFailing && !has("metadata_stuck")) {
     const summary = `Writes to the ${overview.isInBucket ? "S3 bucket" : "drive"} of this node fail or hang.`;
     notices.unshift(notice("bad", "drive_failing", summary, remedyForFailingWrites(overview)));
+  }
+  if (untestedDrives?.includes(uuid)) {
+    const remedy = "It may hang, or the node may be very busy. Ask again in a minute.";
+    notices.push(notice("warn", "drive_slow", "The drive of this node has not completed a test write.", remedy));
   }
   for (const condition of overview.report.health.unready) {
     if (!has(condition.code)) notices.push(aboutUnready(condition));
