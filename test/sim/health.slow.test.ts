@@ -1,5 +1,5 @@
-import { reasonsToKeep } from "../../src/api/status/health/recovery.ts";
 import { assessHealth } from "../../src/api/status/health/health.ts";
+import { reasonsToKeep } from "../../src/api/status/health/recovery.ts";
 import { measureConclusively } from "../../src/api/status/snapshot.ts";
 import type { WriteState } from "../../src/dht/replica/write-state.ts";
 import { BlobSite } from "../support/sim/costs/blob-site.ts";

@@ -139,7 +139,12 @@ export class Handover {
   }
 
   /** Returns whether it removed any. A failure stops nothing, because another removal may make room for that one. */
-  private async removeDeleted(replicas: readonly Replica[], informed: readonly ViewNode[], view: ClusterView, signal: AbortSignal): Promise<boolean> {
+  private async removeDeleted(
+    replicas: readonly Replica[],
+    informed: readonly ViewNode[],
+    view: ClusterView,
+    signal: AbortSignal,
+  ): Promise<boolean> {
     const { localPeer, log } = this.options;
     let hasRemoved = false;
     for (const replica of replicas) {
@@ -171,7 +176,12 @@ export class Handover {
    *
    * `view` must be the one in which the peers were asked. In a later one, the cluster may have shrunk to this node.
    */
-  private async isDeletedElsewhere(replica: Replica, informed: readonly ViewNode[], view: ClusterView, signal: AbortSignal): Promise<boolean> {
+  private async isDeletedElsewhere(
+    replica: Replica,
+    informed: readonly ViewNode[],
+    view: ClusterView,
+    signal: AbortSignal,
+  ): Promise<boolean> {
     if (replica.holders.some(knowsDeletions)) return false;
     const neededCount = neededWitnessCount(view);
     const witnesses = replica.lacking.filter((node) => informed.includes(node)).slice(0, neededCount);

@@ -98,7 +98,7 @@ export class LocalPeer implements Peer {
   /** Deletes with an unknown outcome. Until it is known, the key stays marked. */
   private readonly unresolved = new Map<Key, Generation>();
   /** The running calls of `mend`, which all readers that find the same damage share. */
-  private readonly mending = new Map<Key, Promise<void>>();
+  private readonly mending = new Map<string, Promise<boolean>>();
 
   constructor(options: LocalPeerOptions) {
     this.options = { ...options, clock: patient(options.clock) };
@@ -450,35 +450,41 @@ export class LocalPeer implements Peer {
       return;
     }
     this.verifiedTimes.delete(key);
-    const mending = this.mending.get(key) ?? this.mend(key, generation).finally(() => this.mending.delete(key));
-    this.mending.set(key, mending);
-    await mending;
-    await this.isolate(key, generation); // a mended replica has another generation
+    const replica = `${key} ${generation}`;
+    const mending = this.mending.get(replica) ?? this.mend(key, generation).finally(() => this.mending.delete(replica));
+    this.mending.set(replica, mending);
+    if (!(await mending)) await this.isolate(key, generation);
   }
 
   /**
    * Replaces a large corrupt replica with its good blocks and those of other nodes. That must precede its quarantine:
-   * if the other replicas are damaged elsewhere, their nodes need the good blocks of this one. Never rejects.
+   * if the other replicas are damaged elsewhere, their nodes need the good blocks of this one. Returns whether
+   * it did. Never rejects.
    */
-  private async mend(key: Key, generation: Generation): Promise<void> {
+  private async mend(key: Key, generation: Generation): Promise<boolean> {
     const { otherHolders, log } = this.options;
     const sources = otherHolders(key);
-    if (sources.length === 0) return;
+    if (sources.length === 0) return false;
     let blob: StoredBlob | null = null;
     try {
       blob = await this.open(key);
-      if (blob?.generation !== generation || isSmall(blob.sizeBytes)) return;
+      if (blob?.generation !== generation || isSmall(blob.sizeBytes)) return false;
       const corrupt = blob;
       const known = await this.reader.fingerprintsOf(key, corrupt);
-      if (!known) return;
+      if (!known) return false;
       const { sizeBytes } = corrupt;
       const read = (start: number, end: number) => this.inTimeChunks(key, corrupt.chunks(start, end));
       const source = { sizeBytes, read: () => mendedChunks({ key, sizeBytes, known, read, sources }) };
       const { outcome } = await this.put(key, source, undefined, "repair");
       if (outcome === "replaced") this.noteQuarantined(key);
       log.info({ key }, `mended the replica of ${key} with blocks from other nodes`);
+      return true;
     } catch (error) {
-      log.warn({ key, err: error }, `could not mend the replica of ${key}, so repair must replace it: ${messageOf(error)}`);
+      log.warn(
+        { key, err: error },
+        `could not mend the replica of ${key}, so repair must replace it: ${messageOf(error)}`,
+      );
+      return false;
     } finally {
       await blob?.close().catch(() => undefined); // it was only read
     }

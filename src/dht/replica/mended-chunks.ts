@@ -35,7 +35,7 @@ export async function* mendedChunks(options: MendingOptions): AsyncGenerator<Uin
     }
     throw new CaskError("CORRUPT", `no node has sent the bytes ${range.start} to ${range.end} of ${key}`);
   };
-  for (let position = 0; position < sizeBytes; ) {
+  for (let position = 0; position < sizeBytes;) {
     const { index, start, end } = blockAt(position, sizeBytes, blockBytes);
     const expected = known.subarray(index * FINGERPRINT_BYTES, (index + 1) * FINGERPRINT_BYTES);
     const isRight = (bytes: Buffer) => fingerprintOfParts([bytes]).equals(expected);

@@ -37,7 +37,9 @@ async function damagedBlob(seed: number, positionsByNode: readonly (readonly num
     writeFileSync(drives[i]!.blob(key), damaged, { flag: "r+" });
   }
   const download = async ({ url }: StartedNode) => {
-    const bytes = await fetch(`${url}/file/${key}/`).then((response) => response.arrayBuffer()).catch(() => null);
+    const bytes = await fetch(`${url}/file/${key}/`)
+      .then((response) => response.arrayBuffer())
+      .catch(() => null);
     return bytes !== null && content.equals(Buffer.from(bytes));
   };
   const quarantinedCount = () =>
@@ -52,15 +54,30 @@ async function damagedBlob(seed: number, positionsByNode: readonly (readonly num
 
 test.each([
   { seed: 1, what: "in different blocks", positions: [[MIB], [2 * MIB], [3 * MIB]] },
-  { seed: 2, what: "so that each block is good on only one", positions: [[0, MIB], [MIB, 4 * MIB - 1], [4 * MIB - 1, 0]] },
-])("three replicas that are damaged $what are all mended", async ({ seed, positions }) => {
-  const { content, key, download, untilAllAreFound } = await damagedBlob(seed, positions);
-  await untilAllAreFound();
-  for (const node of nodes) await until("the blob is readable", () => download(node));
-  for (const drive of drives) {
-    await until("the replica is good", async () => existsSync(drive.blob(key)) && content.equals(readFileSync(drive.blob(key))));
-  }
-}, 60_000);
+  {
+    seed: 2,
+    what: "so that each block is good on only one",
+    positions: [
+      [0, MIB],
+      [MIB, 4 * MIB - 1],
+      [4 * MIB - 1, 0],
+    ],
+  },
+])(
+  "three replicas that are damaged $what are all mended",
+  async ({ seed, positions }) => {
+    const { content, key, download, untilAllAreFound } = await damagedBlob(seed, positions);
+    await untilAllAreFound();
+    for (const node of nodes) await until("the blob is readable", () => download(node));
+    for (const drive of drives) {
+      await until(
+        "the replica is good",
+        async () => existsSync(drive.blob(key)) && content.equals(readFileSync(drive.blob(key))),
+      );
+    }
+  },
+  60_000,
+);
 
 test("replicas that are all damaged in the same block go to quarantine, and the blob is unknown", async () => {
   const { key, untilAllAreFound } = await damagedBlob(3, [[MIB], [MIB], [MIB]]);

@@ -48,7 +48,10 @@ export function aboutSecrets({ status, nodes }: HealthFacts): Notice[] {
 }
 
 /** The notices that a node has sent, and those that follow from its report or from its silence. */
-export function aboutSurveyedNode({ uuid, overview }: ShownNode, { status, survey, untestedDrives }: HealthFacts): Notice[] {
+export function aboutSurveyedNode(
+  { uuid, overview }: ShownNode,
+  { status, survey, untestedDrives }: HealthFacts,
+): Notice[] {
   const driveError = survey.driveErrors.get(uuid);
   if (driveError !== undefined) {
     const remedy = `If that lasts, replace its drive. Asked for its state, ${driveError}.`;

@@ -369,9 +369,12 @@ export class Replicator {
   async pushTo(uuid: string): Promise<boolean> {
     if (!this.members.everyone.some((each) => each.uuid === uuid)) return false;
     let isStored = false;
-    const announcing = this.exchange.link(uuid).announce.run().then(() => {
-      isStored = true;
-    });
+    const announcing = this.exchange
+      .link(uuid)
+      .announce.run()
+      .then(() => {
+        isStored = true;
+      });
     return untilAny(this.options.clock, PATIENCE_MS, [announcing], () => isStored);
   }
 
