@@ -171,8 +171,8 @@ export class Handover {
    *
    * Unlike a drain, it can't ask its own row whether the blob is in use: this node stores no deletion any more, so its
    * rows would protect exactly the blobs that it must get rid of. But a rebuild from footers can revive a version whose
-   * blob the peers have collected, and they refuse that blob until they have the revived row. So a witness must be one of
-   * the `informed`, which had all rows of this node before they were asked.
+   * blob the peers have collected, and they refuse that blob until they have the revived row. So a witness must be one
+   * of the `informed`, which had all rows of this node before they were asked.
    *
    * `view` must be the one in which the peers were asked. In a later one, the cluster may have shrunk to this node.
    */
