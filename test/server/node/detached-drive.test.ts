@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, renameSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
+import type { Status } from "../../../src/api/status/status.ts";
 import { loadConfig } from "../../../src/config/config.ts";
 import { START_DEFAULTS } from "../../../src/config/start-defaults.ts";
 import { LogRing, silentLogger } from "../../../src/core/log.ts";
@@ -38,8 +39,12 @@ test.each(["", "data"])(
     const drive = join(await folders.make(), "drive");
     await withNode(join(drive, below), async (send) => {
       for (const name of ["a", "other"]) expect((await send("PUT", `/files/docs/${name}`, "content")).ok).toBe(true);
+      // Until then, an upload fails before it reaches the segment, because it looks for a file with its hash.
+      await until("the node has listed its replicas", async () => {
+        const { repair } = (await (await send("GET", "/status/")).json()) as Status;
+        return repair.reconcile.missingCopies !== null;
+      });
       detach(drive);
-      // This upload reaches the segment, because the node has not noticed anything yet.
       expect((await send("POST", "/", "the first blob")).ok).toBe(false);
       // The first failure would start the repair of the database file.
       for (let i = 0; i < 3; i++) expect((await send("PUT", `/files/docs/${i}`, "content")).ok).toBe(false);
