@@ -48,8 +48,8 @@ test.each(["", "data"])(
       expect((await send("POST", "/", "the first blob")).ok).toBe(false);
       // The first failure would start the repair of the database file.
       for (let i = 0; i < 3; i++) expect((await send("PUT", `/files/docs/${i}`, "content")).ok).toBe(false);
-      // It may still reach the open database on the drive, which only a 503 allows.
-      expect((await send("DELETE", "/files/docs/other")).status).toBe(503);
+      // It may still reach the open database on the drive, as any write may that gets a 5xx.
+      expect((await send("DELETE", "/files/docs/other")).status).toBe(500);
       expect((await send("POST", "/", "a blob")).ok).toBe(false);
       expect(readdirSync(drive)).toEqual([]);
       rmdirSync(drive);

@@ -30,7 +30,7 @@ export const STATUS_OF_CODE: Record<ErrorCode, number> = {
   PRECONDITION_FAILED: 412,
   DONT_KNOW: 503,
   CORRUPT: 500,
-  STORAGE_FAILED: 503,
+  STORAGE_FAILED: 500,
   PEER_FAILED: 503,
   PEER_SLOW: 503,
   WRONG_NODE: 421,
@@ -122,7 +122,7 @@ function expected(req: IncomingMessage, thrown: unknown, log: Logger): CaskError
   const where = `${req.method} ${pathOf(req).slice(0, 200)}`; // a query can contain a secret
   if (thrown instanceof CaskError) {
     const status = STATUS_OF_CODE[thrown.code];
-    if (status === 500 || thrown.code === "STORAGE_FAILED") log.error({ err: thrown }, `${where}: ${thrown.message}`);
+    if (status === 500) log.error({ err: thrown }, `${where}: ${thrown.message}`);
     else if (status === 503 && !pathOf(req).startsWith(PATH.local)) logUnavailable(log, thrown.message);
     else log.debug({ err: thrown }, `${where}: ${thrown.message}`);
     return thrown;

@@ -166,7 +166,7 @@ export function cacheError(req: IncomingMessage, error: unknown, log: Logger): u
   const status = error instanceof CaskError ? STATUS_OF_CODE[error.code] : 500;
   const hasLeft = req.destroyed && !req.complete;
   if (status < 500 || method === "DELETE" || hasLeft) return error;
-  if (status === 500 || hasCode(error, "STORAGE_FAILED")) log.warn({ err: error }, `build cache: ${messageOf(error)}`);
+  if (status === 500) log.warn({ err: error }, `build cache: ${messageOf(error)}`);
   if (method === "PUT") return notCached(error);
   return new CaskError("NOT_FOUND", `the entry counts as missing: ${messageOf(error)}`, error);
 }
