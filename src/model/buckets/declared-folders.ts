@@ -11,7 +11,7 @@ export interface ClosedFolder {
 }
 
 export interface DeclaredFolders {
-  /** The entries of CASK_PUBLIC_FOLDERS that were last applied. A policy does not tell who has set a grant. */
+  /** CASK_PUBLIC_FOLDERS at the last start, even its closed entries. A policy does not tell who has set a grant. */
   readonly folders: readonly PublicFolder[];
   readonly closed: readonly ClosedFolder[];
 }

@@ -74,7 +74,7 @@ export class DeclaredBuckets {
     for (const bucket of this.pending) {
       try {
         const folders = await this.options.replicator.read(() => this.nextFoldersOf(bucket));
-        await this.complete(bucket, folders.folders);
+        await this.complete(bucket, folders);
         await this.rememberFolders(bucket, folders);
         this.pending.delete(bucket);
       } catch (error) {
@@ -96,7 +96,7 @@ export class DeclaredBuckets {
     return !hasGossip || cluster.nodeInfo().has_data || this.ageMs >= FOUND_WITHIN_MS;
   }
 
-  private async complete(bucket: string, folders: readonly PublicFolder[]): Promise<void> {
+  private async complete(bucket: string, folders: DeclaredFolders): Promise<void> {
     const { replicator, objects, clock, log } = this.options;
     const [exists, settings] = await replicator.read(
       () => [objects.buckets.exists(bucket), objects.buckets.settings(bucket)] as const,
@@ -119,12 +119,15 @@ export class DeclaredBuckets {
 
   private policyChange(
     bucket: string,
-    declared: readonly PublicFolder[],
+    next: DeclaredFolders,
     settings: BucketSettings,
     exists: boolean,
   ): Partial<BucketSettings> | null {
     const { config, metastore, log } = this.options;
-    const left = declaredFoldersOf(metastore.records, bucket).folders.filter((former) => !includes(declared, former));
+    const declared = next.folders.filter((folder) => !isClosed(next, folder));
+    const left = declaredFoldersOf(metastore.records, bucket).folders.filter(
+      (former) => !includes(next.folders, former),
+    );
     const closed = left.length > 0 && settings.policy ? withoutPublicPrefixes(bucket, settings.policy, left) : null;
     const initial = exists ? [] : config.CASK_INITIAL_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
     try {
@@ -141,18 +144,22 @@ export class DeclaredBuckets {
   /**
    * Returns the bucket's record after this start. An entry that another start has closed stays closed unless this node
    * has run without it, because the node may simply have kept the former setting.
+   *
+   * Even then the entry is among `folders`. Another node may be reopening it right now: this one must neither close it
+   * again, nor overwrite the record with one by which no later start would close it.
    */
   private nextFoldersOf(bucket: string): DeclaredFolders {
     const { config, cluster, metastore } = this.options;
     const own = config.CASK_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
     const former = declaredFoldersOf(metastore.records, bucket);
-    const left = former.folders.filter((folder) => !includes(own, folder)).map((folder) => ({ folder, nodes: [] }));
+    const left = former.folders
+      .filter((folder) => !includes(own, folder) && !isClosed(former, folder))
+      .map((folder) => ({ folder, nodes: [] }));
     const closed = [...former.closed, ...left].flatMap(({ folder, nodes }: ClosedFolder) => {
       if (!includes(own, folder)) return { folder, nodes: [...new Set([...nodes, cluster.uuid])] };
       return nodes.includes(cluster.uuid) ? [] : { folder, nodes };
     });
-    const closedFolders = closed.map(({ folder }) => folder);
-    return { folders: own.filter((folder) => !includes(closedFolders, folder)), closed };
+    return { folders: own, closed };
   }
 
   private async rememberFolders(bucket: string, next: DeclaredFolders): Promise<void> {
@@ -168,6 +175,10 @@ export class DeclaredBuckets {
       );
     }
   }
+}
+
+function isClosed({ closed }: DeclaredFolders, folder: PublicFolder): boolean {
+  return closed.some((each) => isDeepStrictEqual(each.folder, folder));
 }
 
 function includes(folders: readonly PublicFolder[], folder: PublicFolder): boolean {

@@ -7,6 +7,7 @@ import { Cask } from "../../../src/client/cask-on-node.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { FOUND_WITHIN_MS } from "../../../src/dht/cluster/join.ts";
 import { Buckets } from "../../../src/model/buckets/buckets.ts";
+import { withPublicPrefixes } from "../../../src/model/buckets/public-prefixes.ts";
 import { DeclaredBuckets } from "../../../src/server/node/declared-buckets.ts";
 import { startNode } from "../../../src/server/node/start-node.ts";
 import { allow, forEverybody } from "../../support/access/policies.ts";
@@ -207,8 +208,16 @@ test("each node of a cluster has the buckets when it is ready", async () => {
   }
 });
 
-function member({ joined = true, isComplete = true, has_data = false, settings = {}, names = ["site"] }) {
+function member({
+  joined = true,
+  isComplete = true,
+  has_data = false,
+  settings = {},
+  names = ["site"],
+  exists = false,
+}) {
   const time = { ms: 0 };
+  const records = { allKeys: () => [], get: jest.fn().mockReturnValue({ state: "absent" }), put: jest.fn() };
   const set = jest.fn();
   const log = spyLog();
   const declared = new DeclaredBuckets(
@@ -221,12 +230,16 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
       },
       cluster: { joined, nodeInfo: () => ({ has_data }) },
       hasGossip: true,
-      replicator: { provides: () => isComplete, read: async (query: () => unknown) => query(), write: jest.fn() },
-      metastore: { records: { allKeys: () => [], get: () => ({ state: "absent" }) } },
+      replicator: {
+        provides: () => isComplete,
+        read: async (query: () => unknown) => query(),
+        write: ({ store }: { store: () => unknown }) => store(),
+      },
+      metastore: { records },
       objects: {
         buckets: {
           assertIntact: jest.fn(),
-          exists: () => false,
+          exists: () => exists,
           deleted: { named: () => [] },
           settings: () => settings,
         },
@@ -236,7 +249,7 @@ function member({ joined = true, isComplete = true, has_data = false, settings =
       log,
     }),
   );
-  return { declared, time, set, log };
+  return { declared, time, set, log, records };
 }
 
 test.each([
@@ -251,6 +264,19 @@ test.each([
   await declared.step();
   expect(set.mock.calls.length).toEqual(count);
   expect(declared.areAwaited).toEqual(count === 0);
+});
+
+test("a node that may not reopen a folder does not close or forget it while another node reopens it", async () => {
+  const folder = { bucket: "site", prefix: "", mode: "read" } as const;
+  const settings = withPublicPrefixes("site", null, [folder]) ?? {};
+  const { declared, set, records } = member({ has_data: true, settings, exists: true });
+  const closed = [{ folder, nodes: ["another"] }];
+  records.get
+    .mockReturnValueOnce({ state: "present", value: { folders: [], closed } })
+    .mockReturnValue({ state: "present", value: { folders: [folder], closed: [] } });
+  expect(await declared.step()).toBe("idle");
+  expect(set).not.toHaveBeenCalled();
+  expect(records.put).toHaveBeenCalledWith(expect.anything(), "site", { folders: [folder], closed });
 });
 
 test("a change that fails is repeated, and delays readiness only for a time", async () => {
