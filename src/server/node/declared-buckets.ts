@@ -14,8 +14,7 @@ import {
 } from "../../model/buckets/declared-folders.ts";
 import { withoutPublicPrefixes, withPublicPrefixes } from "../../model/buckets/public-prefixes.ts";
 import { type BucketSettings, blocksPolicies } from "../../model/buckets/settings.ts";
-import type { Replicator } from "../../model/metadata/replication/replicator.ts";
-import type { MetadataStore } from "../../model/metadata/store/metadata-store.ts";
+import { type RecordServices, updateRecord } from "../../model/metadata/update-record.ts";
 import type { Objects } from "../../model/objects/objects.ts";
 
 const LOOK_EVERY_MS = 250;
@@ -24,15 +23,13 @@ const RETRY_EVERY_MS = 2_000;
 /** A node that can't create its buckets still serves the others. */
 const UNREADY_MAX_MS = 30_000;
 
-interface DeclaredOptions extends Services {
+interface DeclaredOptions extends Services, RecordServices {
   readonly config: Pick<
     Config,
     "CASK_BUCKETS" | "CASK_INITIAL_BUCKETS" | "CASK_PUBLIC_FOLDERS" | "CASK_INITIAL_PUBLIC_FOLDERS"
   >;
   readonly cluster: Pick<Cluster, "joined" | "nodeInfo" | "uuid">;
   readonly hasGossip: boolean;
-  readonly replicator: Pick<Replicator, "provides" | "read" | "write">;
-  readonly metastore: Pick<MetadataStore, "records">;
   readonly objects: Pick<Objects, "buckets" | "bucketRequests">;
 }
 
@@ -165,8 +162,14 @@ export class DeclaredBuckets {
   private async rememberFolders(bucket: string, next: DeclaredFolders): Promise<void> {
     const { config, metastore, replicator, log } = this.options;
     const { records } = metastore;
+    // Nodes that start together each add themselves to the closed entries, and none of them may be lost.
+    const store = async () => {
+      const isIntact = records.get(DECLARED_FOLDERS, bucket).state === "present";
+      if (isIntact) await updateRecord(this.options, DECLARED_FOLDERS, bucket, () => this.nextFoldersOf(bucket));
+      else await records.put(DECLARED_FOLDERS, bucket, next);
+    };
     if (!isDeepStrictEqual(next, declaredFoldersOf(records, bucket)))
-      await replicator.write({ needs: "current", store: () => records.put(DECLARED_FOLDERS, bucket, next) });
+      await replicator.write({ needs: "current", store });
     for (const { folder } of next.closed.filter(({ folder }) => includes(config.CASK_PUBLIC_FOLDERS, folder))) {
       log.warn(
         {},

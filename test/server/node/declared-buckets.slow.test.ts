@@ -217,7 +217,14 @@ function member({
   exists = false,
 }) {
   const time = { ms: 0 };
-  const records = { allKeys: () => [], get: jest.fn().mockReturnValue({ state: "absent" }), put: jest.fn() };
+  const put = jest.fn();
+  const records = {
+    allKeys: () => [],
+    get: jest.fn().mockReturnValue({ state: "absent" }),
+    put,
+    revision: () => "",
+    rowsOf: (fill: (batch: unknown) => void) => [fill({ put })].map(() => ({ id: "row" })),
+  };
   const set = jest.fn();
   const log = spyLog();
   const declared = new DeclaredBuckets(
@@ -228,14 +235,15 @@ function member({
         CASK_INITIAL_PUBLIC_FOLDERS: [],
         CASK_PUBLIC_FOLDERS: names.map((bucket) => ({ bucket, prefix: "", mode: "read" })),
       },
-      cluster: { joined, nodeInfo: () => ({ has_data }) },
+      cluster: { uuid: "own", joined, nodeInfo: () => ({ has_data }) },
       hasGossip: true,
       replicator: {
+        isAlone: true,
         provides: () => isComplete,
         read: async (query: () => unknown) => query(),
         write: ({ store }: { store: () => unknown }) => store(),
       },
-      metastore: { records },
+      metastore: { records, write: async () => true },
       objects: {
         buckets: {
           assertIntact: jest.fn(),
@@ -276,7 +284,18 @@ test("a node that may not reopen a folder does not close or forget it while anot
     .mockReturnValue({ state: "present", value: { folders: [folder], closed: [] } });
   expect(await declared.step()).toBe("idle");
   expect(set).not.toHaveBeenCalled();
-  expect(records.put).toHaveBeenCalledWith(expect.anything(), "site", { folders: [folder], closed });
+  expect(records.put).toHaveBeenCalledWith(expect.anything(), "site", { folders: [folder], closed: [] });
+});
+
+test("a node that starts without a closed folder keeps the nodes that have done so at the same time", async () => {
+  const folder = { bucket: "site", prefix: "img/", mode: "read" } as const;
+  const { declared, records } = member({ has_data: true, exists: true });
+  const closedFor = (...nodes: string[]) => ({ folders: [], closed: [{ folder, nodes }] });
+  records.get
+    .mockReturnValueOnce({ state: "present", value: closedFor() })
+    .mockReturnValue({ state: "present", value: closedFor("another") });
+  expect(await declared.step()).toBe("idle");
+  expect(records.put.mock.lastCall[2].closed).toEqual(closedFor("another", "own").closed);
 });
 
 test("a change that fails is repeated, and delays readiness only for a time", async () => {

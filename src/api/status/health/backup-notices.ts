@@ -23,7 +23,7 @@ export function aboutBackup(status: Status): Notice[] {
 
 function aboutHold(): Notice {
   const summary =
-    "This cluster sends no events and writes no SQL index, because it may be a test copy: it was restored from the " +
+    "This cluster's backup, events and SQL index wait, because it may be a test copy: it was restored from the " +
     "backup of another one, or its cluster secret or root password has changed.";
   const remedy =
     'If it is production, finish any restore, and run "cask backup TARGET" once, with any target. ' +
