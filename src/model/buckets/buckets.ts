@@ -138,7 +138,7 @@ export class Buckets {
     return [...this.metastore.records.allKeys(kind)];
   }
 
-  /** Returns the entries of CASK_PUBLIC_FOLDERS that the bucket's policy has. Undefined if that is unknown. */
+  /** Returns the entries of CASK_PUBLIC_FOLDERS for the bucket at the last start. Undefined if that is unknown. */
   declaredFolders(bucket: string): readonly PublicFolder[] | undefined {
     const record = this.metastore.records.get(DECLARED_FOLDERS, bucket);
     if (record.state === "unknown") return undefined;

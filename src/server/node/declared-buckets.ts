@@ -42,6 +42,8 @@ export class DeclaredBuckets {
   /** The buckets that return after a deletion. */
   private readonly permanent: readonly string[];
   private readonly declared: readonly string[];
+  /** The entries that this start has taken out of each record. No later start would close them. */
+  private readonly dropped = new Map<string, PublicFolder[]>();
   private readonly pending: Set<string>;
   private readonly startedMs: number;
 
@@ -70,9 +72,10 @@ export class DeclaredBuckets {
     if (!this.isDone && !this.knowsCluster) return { afterMs: LOOK_EVERY_MS };
     for (const bucket of this.pending) {
       try {
-        const folders = await this.options.replicator.read(() => this.nextFoldersOf(bucket));
-        await this.complete(bucket, folders);
-        await this.rememberFolders(bucket, folders);
+        await this.complete(bucket);
+        await this.rememberFolders(bucket);
+        // Another node may have opened a folder again before it could see the new record.
+        if (this.dropped.has(bucket)) await this.complete(bucket);
         this.pending.delete(bucket);
       } catch (error) {
         this.options.log.warn({ err: error }, `could not set up the declared bucket ${bucket}: ${messageOf(error)}`);
@@ -93,11 +96,13 @@ export class DeclaredBuckets {
     return !hasGossip || cluster.nodeInfo().has_data || this.ageMs >= FOUND_WITHIN_MS;
   }
 
-  private async complete(bucket: string, folders: DeclaredFolders): Promise<void> {
+  private async complete(bucket: string): Promise<void> {
     const { replicator, objects, clock, log } = this.options;
-    const [exists, settings] = await replicator.read(
-      () => [objects.buckets.exists(bucket), objects.buckets.settings(bucket)] as const,
-    );
+    const { exists, settings, folders } = await replicator.read(() => ({
+      exists: objects.buckets.exists(bucket),
+      settings: objects.buckets.settings(bucket),
+      folders: this.nextFoldersOf(bucket),
+    }));
     const isInitial = this.declared.includes(bucket) && objects.buckets.deleted.named(bucket).length === 0;
     if (!exists && !this.permanent.includes(bucket) && !isInitial) return;
     const policy = this.policyChange(bucket, folders, settings, exists);
@@ -120,11 +125,9 @@ export class DeclaredBuckets {
     settings: BucketSettings,
     exists: boolean,
   ): Partial<BucketSettings> | null {
-    const { config, metastore, log } = this.options;
+    const { config, log } = this.options;
     const declared = next.folders.filter((folder) => !isClosed(next, folder));
-    const left = declaredFoldersOf(metastore.records, bucket).folders.filter(
-      (former) => !includes(next.folders, former),
-    );
+    const left = [...this.leftFoldersOf(bucket), ...(this.dropped.get(bucket) ?? [])];
     const closed = left.length > 0 && settings.policy ? withoutPublicPrefixes(bucket, settings.policy, left) : null;
     const initial = exists ? [] : config.CASK_INITIAL_PUBLIC_FOLDERS.filter((folder) => folder.bucket === bucket);
     try {
@@ -159,13 +162,27 @@ export class DeclaredBuckets {
     return { folders: own, closed };
   }
 
-  private async rememberFolders(bucket: string, next: DeclaredFolders): Promise<void> {
+  /** Returns the entries of the record that this node's setting lacks. */
+  private leftFoldersOf(bucket: string): PublicFolder[] {
+    const { config, metastore } = this.options;
+    const { folders } = declaredFoldersOf(metastore.records, bucket);
+    return folders.filter((folder) => !includes(config.CASK_PUBLIC_FOLDERS, folder));
+  }
+
+  /** It reads the record anew, because each folder that this node has just opened must be in it. */
+  private async rememberFolders(bucket: string): Promise<void> {
     const { config, metastore, replicator, log } = this.options;
     const { records } = metastore;
+    const next = await replicator.read(() => this.nextFoldersOf(bucket));
+    const update = () => {
+      const left = this.leftFoldersOf(bucket);
+      if (left.length > 0) this.dropped.getOrInsert(bucket, []).push(...left);
+      return this.nextFoldersOf(bucket);
+    };
     // Nodes that start together each add themselves to the closed entries, and none of them may be lost.
     const store = async () => {
       const isIntact = records.get(DECLARED_FOLDERS, bucket).state === "present";
-      if (isIntact) await updateRecord(this.options, DECLARED_FOLDERS, bucket, () => this.nextFoldersOf(bucket));
+      if (isIntact) await updateRecord(this.options, DECLARED_FOLDERS, bucket, update);
       else await records.put(DECLARED_FOLDERS, bucket, next);
     };
     if (!isDeepStrictEqual(next, declaredFoldersOf(records, bucket)))

@@ -284,7 +284,7 @@ test("a node that may not reopen a folder does not close or forget it while anot
     .mockReturnValue({ state: "present", value: { folders: [folder], closed: [] } });
   expect(await declared.step()).toBe("idle");
   expect(set).not.toHaveBeenCalled();
-  expect(records.put).toHaveBeenCalledWith(expect.anything(), "site", { folders: [folder], closed: [] });
+  expect(records.put).not.toHaveBeenCalled();
 });
 
 test("a node that starts without a closed folder keeps the nodes that have done so at the same time", async () => {
@@ -318,4 +318,21 @@ test("a bucket whose policy is refused is created, and stays private", async () 
   const basedOn = { publicAccessBlock: { BlockPublicPolicy: true } };
   expect(set.mock.calls).toEqual([["site", { createdMs: 1 }, { yields: true, basedOn }]]);
   expect(log.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining("BlockPublicPolicy"));
+});
+
+test("a node closes a folder again that another one has reopened before the record said that it is closed", async () => {
+  const folder = { bucket: "site", prefix: "img/", mode: "read" } as const;
+  const own = { ...folder, prefix: "" };
+  // The policy never changes, as if the other node undid each change at once.
+  const settings = withPublicPrefixes("site", withPublicPrefixes("site", null, [folder])?.policy ?? null, [own]) ?? {};
+  const { declared, set, records } = member({ has_data: true, settings, exists: true });
+  records.get.mockReturnValue({ state: "present", value: { folders: [own, folder] } });
+  records.put.mockImplementation((_kind, _key, value) => {
+    set.mockClear();
+    records.get.mockReturnValue({ state: "present", value });
+  });
+  expect(await declared.step()).toBe("idle");
+  expect(records.put.mock.lastCall[2].folders).toEqual([own]);
+  expect(set).toHaveBeenCalledTimes(1);
+  expect(set.mock.lastCall[1].policy).not.toContain("img/");
 });
