@@ -14,6 +14,8 @@ const CONCURRENCY = 16;
 /** In a tiny bucket, any everyday deletion is most of it. */
 const MASS_DELETION_MIN_COUNT = 5;
 
+const FINISHED = "An earlier run has finished the move of the bucket, so clients may be reading it in cask";
+
 /** Adds the versions in cask to the inventory, and names those that the copy has brought but cask lacks. */
 export async function takeStock(run: Run, bucket: string, inventory: Inventory): Promise<{ isSwitched: boolean }> {
   let isSwitched = false;
@@ -46,16 +48,27 @@ export async function askBeforeDeletions(run: Run, bucket: string, inventory: In
   const surplusCount = inventory.surplusCount();
   const storedCount = inventory.storedCount();
   const isMost = surplusCount >= MASS_DELETION_MIN_COUNT && 2 * surplusCount > storedCount;
-  const claimed = run.destination.claimedBuckets.find(({ name }) => name === bucket);
-  const isAfterLastRun = surplusCount > 0 && claimed?.hadLastRun === true;
+  const isAfterLastRun = surplusCount > 0 && hadLastRun(run, bucket);
   if (!(isMost || isAfterLastRun) || !run.deletes || run.isDryRun) return;
   const lack = `the source lacks ${formatNumber(surplusCount)} of the ${formatCount(storedCount, "version")}`;
-  const warning = isAfterLastRun ? ". An earlier run has finished its move, so clients may be reading it in cask" : "";
+  const warning = isAfterLastRun ? `. ${FINISHED}` : "";
   if (await run.confirm(`${lack} in ${bucket}${warning}. Delete them in cask?`)) return;
   throw new CaskError(
     "PRECONDITION_FAILED",
     `${lack}, so nothing is deleted${warning}. If the source is complete, repeat this with --delete --yes`,
   );
+}
+
+/** Like `askBeforeDeletions`, for a source with versioning, where emptying a bucket removes no version. */
+export async function askBeforeDeleteMarkers(run: Run, bucket: string): Promise<void> {
+  if (run.isDryRun || !hadLastRun(run, bucket)) return;
+  const ask = () => run.confirm(`the source has new delete markers in ${bucket}. ${FINISHED}. Add them in cask?`);
+  if (await run.takesDeleteMarkers.getOrInsertComputed(bucket, ask)) return;
+  throw new Error(`the source has deleted it. ${FINISHED}. If the source is complete, repeat this with --yes`);
+}
+
+function hadLastRun({ destination }: Run, bucket: string): boolean {
+  return destination.claimedBuckets.some((claimed) => claimed.name === bucket && claimed.hadLastRun);
 }
 
 /**

@@ -30,7 +30,10 @@ const UNSEEN =
 const SHOWN_NAMES_MAX_COUNT = 20;
 
 export interface ImportOptions
-  extends Omit<Run, "source" | "destination" | "switches" | "named" | "afresh" | "hasOutdatedKeys"> {
+  extends Omit<
+    Run,
+    "source" | "destination" | "switches" | "named" | "afresh" | "hasOutdatedKeys" | "takesDeleteMarkers"
+  > {
   readonly connection: SourceConnection;
   /** Empty: all. */
   readonly buckets: readonly string[];
@@ -101,7 +104,16 @@ async function begin(
   const afresh = new Set(namesOf(({ name, canStartAfresh }) => canStartAfresh && named.includes(name)));
   const ownBuckets = namesOf((claimed) => isOfSource(claimed, source));
   const switches = new Switches(cask, ownBuckets, isDryRun);
-  return { ...options, source, destination, switches, named, afresh, hasOutdatedKeys: false };
+  return {
+    ...options,
+    source,
+    destination,
+    switches,
+    named,
+    afresh,
+    hasOutdatedKeys: false,
+    takesDeleteMarkers: new Map(),
+  };
 }
 
 /** Resolves with the buckets that were not left out. */

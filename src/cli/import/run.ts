@@ -44,6 +44,8 @@ export interface Run {
   readonly deletes: boolean;
   /** Asks the operator. Resolves with false if nobody can answer. */
   readonly confirm: (question: string) => Promise<boolean>;
+  /** What the operator has answered for each bucket about new delete markers. See `askBeforeDeleteMarkers`. */
+  readonly takesDeleteMarkers: Map<string, Promise<boolean>>;
   readonly clock: Clock;
   readonly rate: Rate;
   readonly totals: Totals;

@@ -11,6 +11,7 @@ import { encodeOrder } from "../../model/metadata/store/format/codec.ts";
 import { CHANGED_IN_CASK, IMPORTED_VERSIONS_MAX_COUNT } from "../../model/metadata/store/versions/imported.ts";
 import { SWITCHED } from "../../model/objects/imports/imported-buckets.ts";
 import type { RestoredVersion } from "../../model/objects/restore.ts";
+import { askBeforeDeleteMarkers } from "./deletions.ts";
 import { isRefusal } from "./destination.ts";
 import { expiryMsInSource } from "./expiry.ts";
 import { haveSameAttributes, planObject, REWRITTEN, type Step } from "./plan.ts";
@@ -112,6 +113,8 @@ export class VersionImport {
     this.assertMayChange(listed.etag !== null && object.stored?.length === 0);
     const attributes = await this.attributesOf(version, attempt);
     const copy = () => this.copy(version, step.order, attributes, attempt);
+    const addsMarker = listed.etag === null && (this.run.deletes || !step.isDeletion);
+    if (addsMarker) await askBeforeDeleteMarkers(this.run, this.bucket.name);
     if (!step.isDeletion) await copy();
     else if (!(await bringDeletion(this.run, subjectOf(this.bucket.name, listed), copy))) {
       outcome.lacksDeletion = true;

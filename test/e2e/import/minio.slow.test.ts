@@ -351,6 +351,17 @@ check("keeps what a client writes while the same object is on its way", async ()
   expect((await cask.send("GET /docs/a")).body).toBe("by a client");
 });
 
+check("adds no delete marker without --yes once a run with --delete has succeeded", async () => {
+  await start();
+  await fill("history", "a");
+  await importFully(minio, cask, "--delete");
+  await inMinio.send("DELETE /history/a");
+  expect((await importPartly(minio, cask, "--delete")).output).toContain("An earlier run has finished the move");
+  expect((await cask.send("GET /history/a")).status).toBe(200);
+  await importFully(minio, cask, "--delete", "--yes");
+  expect((await cask.send("GET /history/a")).status).toBe(404);
+});
+
 check("deletes nothing after a failed or incomplete listing", async () => {
   await start();
   await fill("docs", "a", "deleted");
@@ -362,7 +373,7 @@ check("deletes nothing after a failed or incomplete listing", async () => {
   relay.on(/^GET \/$/, replacing(/<Bucket>.*<\/Bucket>/, ""));
   await importFully(relay, cask, "--delete");
   relay.on(/versions=/, replacing(/<DeleteMarker>.*<\/DeleteMarker>/, ""));
-  await importPartly(relay, cask, "--delete");
+  await importPartly(relay, cask, "--delete", "--yes");
 
   await inMinio.send("DELETE /docs/deleted");
   for (const fault of [
@@ -372,7 +383,7 @@ check("deletes nothing after a failed or incomplete listing", async () => {
     replacing(/<(Contents|Version)>.*?<\/\1>/, ""),
   ]) {
     relay.on(/metadata=true|export-iam/, fault);
-    await importPartly(relay, cask, "--delete");
+    await importPartly(relay, cask, "--delete", "--yes");
   }
   expect(await record(cask)).toEqual(before);
   expect(await statusOf("/docs/a", "shop")).toBe(200);

@@ -334,7 +334,7 @@ describe("what deletes or publishes", () => {
     const bucket = provider.add(name, { a: "1", b: "1", c: "1" });
     await importFully(provider, cask, "--delete");
     bucket.objects.delete("a");
-    expect((await importPartly(provider, cask, "--delete")).output).toContain("An earlier run has finished its move");
+    expect((await importPartly(provider, cask, "--delete")).output).toContain("An earlier run has finished the move");
     expect(await keysIn()).toEqual(["a", "b", "c"]);
     await importFully(provider, cask, "--delete", "--yes");
     expect(await keysIn()).toEqual(["b", "c"]);
