@@ -103,7 +103,7 @@ export async function measureConclusively(context: StatusContext, waitedMs?: num
     const testing = [...reports].flatMap(([uuid, { isTestingDrive }]) => (isTestingDrive ? uuid : []));
     const isTesting = testing.length > 0;
     // A node that lacks CPU time gives its drive longer than this function waits.
-    untestedDrives = (untestedDrives ?? testing).filter((uuid) => testing.includes(uuid));
+    untestedDrives = (untestedDrives ?? testing).filter((uuid) => reports.get(uuid)?.isTestingDrive ?? true);
     const isComparing =
       nodes.every(({ isCaughtUp }) => isCaughtUp) &&
       nodes.some(({ isBehindCutoff, isUp, backlog }) => isBehindCutoff || (isUp && backlog === "unknown"));

@@ -59,11 +59,13 @@ export class SpaceReclaimer {
 
   /**
    * Whether repair must stop before history gives way. A drain sends its replicas as repairs, but their blobs are in no
-   * danger while the draining node runs.
+   * danger while the draining node runs. Those of a node that stays down are, and current data comes before history.
    */
   get sparesHistory(): boolean {
     const { historyGivesWay, view } = this.options;
-    return historyGivesWay && view().nodes.some(({ live, draining }) => live && draining);
+    if (!historyGivesWay) return false;
+    const { nodes } = view();
+    return nodes.some(({ live, draining }) => live && draining) && nodes.every(({ live, awaited }) => live || awaited);
   }
 
   /** Waits only while an upload of this size does not fit and deleted versions can be collected. Never rejects. */

@@ -144,3 +144,15 @@ test.each([
   const reclaimer = new SpaceReclaimer(stub({ view: () => ({ nodes: [peer] }), historyGivesWay }));
   expect(reclaimer.sparesHistory).toBe(sparesHistory);
 });
+
+test.each([true, false])(
+  "a drain spares the history beside a node that is down only if that is awaited: %s",
+  (awaited) => {
+    const nodes = [
+      { live: true, draining: true },
+      { live: false, awaited },
+    ];
+    const reclaimer = new SpaceReclaimer(stub({ view: () => ({ nodes }), historyGivesWay: true }));
+    expect(reclaimer.sparesHistory).toBe(awaited);
+  },
+);
