@@ -1,8 +1,15 @@
 /** `.ci/run` sets this to the list of tests that may be skipped. Any other skipped test then fails the run. */
 const allowedSkips = process.env.ALLOWED_SKIPS;
 
+/** The file in which `.ci/run` collects what has failed. */
+const failures = process.env.CI_FAILURES;
+
 const inCi = {
-  reporters: ["default", ["<rootDir>/test/support/skip-guard.ts", { allowedSkips }]],
+  reporters: [
+    "default",
+    ["<rootDir>/test/support/skip-guard.ts", { allowedSkips, failures }],
+    ...(failures ? [["<rootDir>/test/support/ci-failures.ts", { failures }]] : []),
+  ],
   // Prints the time of every file.
   slowTestThreshold: 0,
 };

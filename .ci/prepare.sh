@@ -21,7 +21,7 @@ progress=""
 stage_count=0
 trap 'printf "\n%s%5d s  in all\n" "$summary" "$SECONDS"' EXIT
 
-# stage NAME COMMAND...: the first stage that fails ends the run.
+# stage NAME COMMAND...: returns the status of the command, so a failure ends the run unless the caller handles it.
 stage() {
   local name=$1
   local started=$SECONDS
@@ -41,7 +41,7 @@ stage() {
   [ "$status" = 0 ] || name="$name: FAILED"
   line=$(printf '%5d s  %s' $((SECONDS - started)) "$name")
   summary+=$line$'\n'
-  [ "$status" = 0 ] || exit "$status"
+  [ "$status" = 0 ] || return "$status"
   [ -z "$progress" ] || echo "$line" >>"$progress"
 }
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # The steps of `npm test`, or with an argument those of `npm run test:slow`, `test:nightly`, `test:blobs` or `test:watch`.
-# The first one that fails ends the run.
+# A step that fails does not end the run, so that one run shows all failures.
 # Clusters of real processes come last, so that the other tests do not make them miss their timeouts.
 set -euf
 
@@ -11,6 +11,13 @@ fi
 sh deploy/link-node.sh
 
 slow='[.]slow[.]'
+status=0
+
+# failed CHECK: fails the run at its end, and tells .ci/run which of its checks repeats the step. Jest names its files itself.
+failed() {
+  status=1
+  [ -z "${CI_FAILURES-}" ] || echo "$1" >>"$CI_FAILURES"
+}
 
 # The simulator makes many short-lived objects. With a large heap, V8 collects them less often.
 # The workers of Jest already use all cores, so more threads for collecting only cost time.
@@ -47,9 +54,10 @@ fi
 slow_tests() {
   pattern=$1
   shift
-  node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers "$@" --testPathIgnorePatterns=test/e2e -- "$pattern"
+  node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers "$@" --testPathIgnorePatterns=test/e2e -- "$pattern" ||
+    status=1
   # Many of these wait for timers of real nodes.
-  jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts "$@" -- "test/e2e/.*$pattern"
+  jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts "$@" -- "test/e2e/.*$pattern" || status=1
 }
 
 nightly='[.]nightly[.]slow[.]'
@@ -57,24 +65,26 @@ nightly='[.]nightly[.]slow[.]'
 # A second argument such as 1/3 selects a shard.
 if [ "${1-}" = slow ]; then
   slow_tests "$slow" --testPathIgnorePatterns="$nightly" --shard="${2:-1/1}"
-  exit
+  exit $status
 fi
 
 if [ "${1-}" = nightly ]; then
   # Their clients keep a fixed rate and accept no timeout, so nothing else may take the cores from their nodes.
   paced='test/e2e/(node/rolling-restart|placement/placement)[.]nightly[.]'
   slow_tests "$nightly" --testPathIgnorePatterns="$paced"
-  exec jest --runInBand -- "$paced"
+  jest --runInBand -- "$paced" || status=1
+  exit $status
 fi
 
 # Tests with real processes start the output of the build. CI has made it already, and has checked all types.
 if [ "${SKIP_BUILD-}" != 1 ]; then
   sh deploy/build.sh
-  tsc -p tsconfig.build.json --noEmit
+  tsc -p tsconfig.build.json --noEmit || failed types
 fi
-npm run --silent lint
-tsc -p tsconfig.browser.json
+npm run --silent lint || failed lint
+tsc -p tsconfig.browser.json || failed types
 
 node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers \
-  --testPathIgnorePatterns=test/e2e --testPathIgnorePatterns="$slow"
-jest --testPathIgnorePatterns="$slow" -- test/e2e
+  --testPathIgnorePatterns=test/e2e --testPathIgnorePatterns="$slow" || status=1
+jest --testPathIgnorePatterns="$slow" -- test/e2e || status=1
+exit $status
