@@ -3,6 +3,7 @@ import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } fro
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import type { StartCommands } from "../../api/schemas/status.ts";
+import { hasMet, indexOfUnformed } from "../../api/status/formation.ts";
 import type { Environment } from "../../config/config.ts";
 import { SystemClock } from "../../core/async/clock.ts";
 import { type CaskError, MultilineError, messageOf } from "../../core/errors.ts";
@@ -53,7 +54,7 @@ export class LocalCluster {
   }
 
   /**
-   * Resolves when all nodes have met, or are being stopped. Rejects if one ends before. There is no time
+   * Resolves when the cluster has formed, or its nodes are being stopped. Rejects if one ends before. There is no time
    * limit, because a busy machine or a large disk may need minutes. `onSlow` is called at most once.
    */
   async ready(onSlow: (node: LocalNode) => void = () => undefined): Promise<void> {
@@ -62,7 +63,7 @@ export class LocalCluster {
     for (;;) {
       const failed = children.find(({ hasFailed }) => hasFailed);
       if (failed) throw didNotStart(failed);
-      const awaited = children.find(({ report }) => !report?.isReady || report.liveCount < children.length);
+      const awaited = awaitedAmong(children);
       if (!awaited || stopping.aborted) break;
       if (this.clock.nowMs() >= slowMs) {
         slowMs = Number.POSITIVE_INFINITY;
@@ -81,6 +82,15 @@ export class LocalCluster {
     this.supervisor.stop();
     await this.ended;
   }
+}
+
+/** A cluster with further members may not form, because those may be down. Then it is enough that these have met. */
+function awaitedAmong(children: readonly Child[]): Child | undefined {
+  const unmet = children.find(({ report }) => !report?.isReady || !hasMet(report.formation, children.length));
+  if (unmet) return unmet;
+  const formations = children.flatMap(({ report }) => report?.formation ?? []);
+  const hasFurtherMembers = formations.some(({ memberCount }) => memberCount > children.length);
+  return hasFurtherMembers ? undefined : children[indexOfUnformed(formations)];
 }
 
 function nodeOf({ planned }: Child): LocalNode {

@@ -11,6 +11,7 @@ import { s3Handler } from "../../api/s3/handler.ts";
 import { withS3Answers } from "../../api/s3/main-port.ts";
 import { audited } from "../../api/serving/audit/audit.ts";
 import type { BaseContext, StatusContext } from "../../api/serving/context.ts";
+import { formationOf } from "../../api/status/formation.ts";
 import { notReadyBecause } from "../../api/status/readiness.ts";
 import type { Config } from "../../config/config.ts";
 import { DISK_THREADS_COUNT } from "../../config/config.ts";
@@ -293,7 +294,11 @@ function conditionOf(status: StatusContext): Condition {
     hasDriveFailed: writes.isFailing,
     isCatchingUp: !replicator.provides("clientService") || writes.isMetadataStuck,
     isShortOfSpace: writes.isLow || writes.hasLackedRoom,
-    liveCount: cluster.view().nodes.filter(({ live }) => live).length,
+    formation: formationOf({
+      node: { joined: cluster.joined },
+      members: cluster.members(),
+      names: replicator.status(),
+    }),
   };
 }
 

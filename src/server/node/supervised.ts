@@ -1,6 +1,7 @@
 /** The messages between a node and the process that has started it, and the node's side of them. */
 import type { ChildProcess } from "node:child_process";
 import type { Socket } from "node:net";
+import type { Formation } from "../../api/status/formation.ts";
 import { type Clock, SystemClock } from "../../core/async/clock.ts";
 import { type Api, type ListenerOrder, type ListenerOutcome, SharedListeners } from "./shared-listeners.ts";
 
@@ -20,8 +21,7 @@ export interface Condition {
   readonly isCatchingUp: boolean;
   /** Uploads are staged on this drive, so large ones may be refused. */
   readonly isShortOfSpace: boolean;
-  /** Live nodes of the cluster, with this one. */
-  readonly liveCount: number;
+  readonly formation: Formation;
 }
 
 export interface Report extends Condition {

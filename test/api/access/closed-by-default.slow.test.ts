@@ -8,7 +8,7 @@ import {
   startPolicyNode,
   type Who,
 } from "../../support/access/policies.ts";
-import { startNodes, untilComplete } from "../../support/processes/local-nodes.ts";
+import { startNodes, untilFormed } from "../../support/processes/local-nodes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { librarySigner } from "../../support/s3/library-signer.ts";
 import { sendRaw } from "../../support/s3/signed-request.ts";
@@ -165,7 +165,7 @@ describe("a copy of a cookie is refused after the logout", () => {
   test("by all nodes", async () => {
     const nodes = await startNodes(3, { CASK_ACCESS_KEYS });
     try {
-      await untilComplete(nodes);
+      await untilFormed(nodes);
       const login = await logInAndOut(nodes[0]?.url as string);
       for (const { url } of nodes) expect(await isLoggedIn(url, login)).toBe(false);
     } finally {

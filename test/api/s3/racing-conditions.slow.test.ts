@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import type { StartedNode } from "../../../src/server/node/start-node.ts";
-import { startNodes, untilComplete } from "../../support/processes/local-nodes.ts";
+import { startNodes, untilFormed } from "../../support/processes/local-nodes.ts";
 
 const WRITERS = 12;
 const ENCRYPTED = { CASK_ENCRYPTION_KEYS: Buffer.alloc(32, 7).toString("base64"), CASK_ENCRYPT_ALL: "true" };
@@ -15,7 +15,7 @@ describe.each([
   let nodes: StartedNode[];
   beforeAll(async () => {
     nodes = await startNodes(count, { ...settings, CASK_S3_API_PORT: "0" });
-    await untilComplete(nodes);
+    await untilFormed(nodes);
     expect(await put("", "")).toBe(200);
   });
   afterAll(() => Promise.all(nodes.map((node) => node.stop())));

@@ -8,7 +8,7 @@ import { Cask } from "../../../src/client/cask-on-node.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { listOf } from "../../conformance/steps.ts";
 import { TWINS } from "../../support/backup/twins.ts";
-import { SECRET, startNodes, untilComplete } from "../../support/processes/local-nodes.ts";
+import { SECRET, startNodes, untilFormed } from "../../support/processes/local-nodes.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { sendSigned } from "../../support/s3/signed-request.ts";
@@ -123,7 +123,7 @@ test("a file on a node that is down is unavailable, not lost", async () => {
   const nodes = await startNodes(2, { CASK_REPLICATION: "1" });
   const [first, second] = nodes as [StartedNode, StartedNode];
   try {
-    await untilComplete(nodes);
+    await untilFormed(nodes);
     const admin = new Cask({ nodes: first.url, headers: { "x-cask-cluster-secret": SECRET } });
     await Promise.all(Array.from({ length: 30 }, (_, i) => admin.bucket("docs").put(String(i), "text")));
     expect(await listOf(requestLosses(admin))).toEqual([]);

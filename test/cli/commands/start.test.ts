@@ -25,8 +25,9 @@ class Child extends EventEmitter {
   readonly stderr = { pipe: jest.fn(), resume: jest.fn() };
   readonly kill = jest.fn();
 
-  report(liveCount: number, isReady = true): void {
-    this.emit("message", { kind: "report", isReady, liveCount });
+  report(liveCount: number, isReady = true, more = {}): void {
+    const formed = { memberCount: liveCount, hasJoined: true, isComplete: true, quorum: 2, leastQuorum: 2 };
+    this.emit("message", { kind: "report", isReady, formation: { ...formed, liveCount, ...more } });
   }
 
   exit(): void {
@@ -262,4 +263,16 @@ test("a node continues if its log can't be written", async () => {
   stdout.pipe.mock.lastCall![0].emit("error", new Error("ENOSPC"));
   expect(stdout.resume.mock.calls).toEqual([[]]);
   expect(stderr.resume.mock.calls).toEqual([[]]);
+});
+
+test.each([
+  ["the metadata of a node is incomplete", { isComplete: false }],
+  ["a node allows for a lower quorum than any node uses", { leastQuorum: 1 }],
+])("the cluster is not ready while %s, unless it has further members", async (_case, unformed) => {
+  const cluster = await clusterOf("a", "b");
+  children[1]!.report(2, true, unformed);
+  const ready = cluster.ready();
+  expect(await isPending(ready)).toBe(true);
+  children[1]!.report(2, true, { ...unformed, memberCount: 3 });
+  await ready;
 });

@@ -7,7 +7,7 @@ import { Terminal } from "../../../src/cli/commands/terminal.ts";
 import { KIB } from "../../../src/core/limits.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { SECRET, startNodes, untilComplete } from "../../support/processes/local-nodes.ts";
+import { SECRET, startNodes, untilFormed } from "../../support/processes/local-nodes.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { s3ClientFor } from "../../support/s3/s3-client.ts";
@@ -152,7 +152,7 @@ test("objects that only a stopped node has are unknown, not damaged", async () =
   const oneReplica = { CASK_REPLICATION: "1", CASK_WRITE_QUORUM: "1", CASK_NAMES_QUORUM: "majority" };
   const nodes = await startNodes(3, { ...oneReplica, CASK_CACHE_BYTES: "0" });
   try {
-    await untilComplete(nodes);
+    await untilFormed(nodes);
     const { url } = nodes[0] as StartedNode;
     for (let i = 0; i < 40; i++) await fetch(`${url}/files/docs/${i}`, { method: "PUT", body: "text" });
     await nodes.pop()?.stop();

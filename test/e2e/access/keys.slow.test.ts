@@ -65,7 +65,7 @@ test("no node serves a removed key: not when it is cut off, with a new disk, or 
     node.token = BOSS;
     node.start(files);
   }
-  await cluster.untilComplete();
+  await cluster.untilFormed();
   await untilAll(nodes, BOSS, 200, "/keys/");
   const removed = String((await key("add", "removed", "docs"))["secret"]);
   const kept = String((await key("add", "kept", "docs", "more", "--right", "read"))["secret"]);

@@ -19,7 +19,7 @@ test("a node that was started without the access keys of the others serves nobod
       (await Promise.all(cluster.nodes.map(({ url }) => isReady(url)))).every(Boolean),
     );
     // A node is ready when it has met one other, but the upload needs all three.
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     const file = "/files/docs/secret";
     expect((await fetch(first.url + file, { method: "PUT", headers: BOSS, body: "secret" })).status).toBe(201);
 

@@ -19,7 +19,7 @@ if (!hasNginx) console.warn("skipped the tests of docs/tls-reference.md: nginx i
     cluster = await ProcessCluster.prepare(3);
     const [port, ...cockatielPorts] = (await freePorts(4)) as [number, number, number, number];
     for (const [i, node] of cluster.nodes.entries()) node.start({ CASK_COCKATIEL_PORT: String(cockatielPorts[i]) });
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     cockatielUrl = `http://127.0.0.1:${cockatielPorts[0]}`;
     url = `http://127.0.0.1:${port}`;
     const folder = await folders.make();

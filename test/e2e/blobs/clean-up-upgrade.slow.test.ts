@@ -52,7 +52,7 @@ async function statusesOf(key: string): Promise<number[]> {
     const current = first.main;
     const old = join(built, "dist/main.js");
     for (const node of cluster.nodes) Object.assign(node, { main: old }).start();
-    await cluster.untilComplete();
+    await cluster.untilFormed();
 
     const store = async (text: string) => (await post(first, Buffer.from(text))).key;
     const used = await Promise.all(["a", "b", "c"].map(store));
@@ -72,7 +72,7 @@ async function statusesOf(key: string): Promise<number[]> {
     for (const node of cluster.nodes) {
       await node.stop();
       Object.assign(node, { main: current }).start();
-      await cluster.untilComplete();
+      await cluster.untilFormed();
       await eventually(async () => expect(await statusesOf(again)).toEqual([200, 200, 200]));
       if (node !== first) continue;
       const refused = { hasFailed: true, said: expect.stringMatching(/upgrade|same version/i) };
@@ -90,7 +90,7 @@ async function statusesOf(key: string): Promise<number[]> {
     // The mark is on all disks, and a list from a pipe deletes only once it has an age.
     await Promise.all(cluster.nodes.map((node) => node.kill()));
     for (const node of cluster.nodes) node.start();
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     const piped = (...flags: string[]) =>
       cask(current, last, ["gc", "--keep", "-", ...FORCED, ...flags], used.join("\n"));
     expect(await piped()).toEqual({ hasFailed: true, said: expect.stringMatching(/--made-at now.*deleted 0 blobs/s) });

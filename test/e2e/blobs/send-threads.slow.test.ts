@@ -48,7 +48,7 @@ onLinux("downloads at one of two nodes", () => {
       watchThreads(each, { slowFile });
       each.start({ CASK_MEMORY: each === node ? "2GiB" : "512MiB" });
     }
-    await cluster.untilComplete();
+    await cluster.untilFormed();
   });
   afterAll(() => cluster.stop());
 
@@ -72,7 +72,7 @@ onLinux("downloads at one of two nodes", () => {
     const other = cluster.node(1);
     await other.stop();
     other.start({ CASK_MEMORY: "2GiB", CASK_SEND_THREADS: "false" });
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     const content = await storeBlob(other.url, distinctBytes(4 * MIB));
     for (let i = 0; i < 30; i++) await expectDownload(content, 0, 4 * MIB - 1, other);
     expect((await countsOf(other)).sentBytes).toBe(0);

@@ -24,7 +24,7 @@ async function startNode(fields: Partial<Pick<NodeProcess, "main" | "preload">>)
   cluster = await ProcessCluster.prepare(1, { CASK_REPLICATION: "1" });
   const node = Object.assign(cluster.node(0), fields);
   node.start();
-  await cluster.untilComplete();
+  await cluster.untilFormed();
   return node;
 }
 

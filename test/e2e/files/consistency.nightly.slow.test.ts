@@ -30,7 +30,7 @@ if (reason) console.log(`upgrade from 0.2.0: skipped, ${reason}`);
     const killed = cluster.node(1);
     const current = killed.main;
     for (const node of cluster.nodes) Object.assign(node, { main: former }).start();
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     // Version 0.2 is consistent only for a client that waits for each answer.
     const clients = new NameClients(cluster.nodes, "mixed");
     await clients.during(1, () => clients.untilAnswered(200));
@@ -39,7 +39,7 @@ if (reason) console.log(`upgrade from 0.2.0: skipped, ${reason}`);
     await until("it listens", async () => (await fetch(`${killed.url}/healthz`)).ok);
     await killed.kill();
     killed.start();
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     await clients.during(1, () => clients.untilAnswered(200));
     expect(clients.contradictions()).toEqual([]);
     expect(clients.failures).toEqual([]);

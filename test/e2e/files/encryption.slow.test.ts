@@ -35,7 +35,7 @@ test("no folder, bucket or backup has plaintext after all APIs, a kill, a new di
     first.start({ CASK_S3_API_PORT: `${s3Port}`, CASK_COCKATIEL_PORT: `${cockatielPort}` });
     second.start();
     inS3.start({ ...s3Settings(backend.url), CASK_STATE_DIR: inS3.root, CASK_ENCRYPT_ALL: "true" }); // it binds the others
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     await until(
       "the key is confirmed",
       async () => (await fetch(`${inS3.url}/files/docs/a`, { method: "PUT", body })).ok,

@@ -48,7 +48,7 @@ test("files whose names all nodes lost are restored from the replicas of the nod
   }
   for (const node of cluster.nodes) node.start();
   await cluster.untilMet();
-  await cluster.untilComplete();
+  await cluster.untilFormed();
   expect((await send(cluster.node(0), names[0] as string)).status).toBe(404);
 
   const listed = (await Promise.all(cluster.nodes.map((node) => ask(node, "GET")))).flat();

@@ -51,7 +51,7 @@ function namesOnDisk(node: NodeProcess): unknown[] {
     const [first, second, old] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
     const current = first.main;
     for (const node of cluster.nodes) Object.assign(node, { main: join(built, "dist/main.js") }).start();
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     await put(old, "before");
     const keys: string[] = [];
     for (let i = 0; i < 40; i++) keys.push((await post(old, randomBytes(100))).key);
@@ -86,7 +86,7 @@ function namesOnDisk(node: NodeProcess): unknown[] {
     expect(namesOnDisk(old)).not.toContain("after");
 
     Object.assign(old, { main: current }).start();
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     await eventually(async () => {
       for (const node of cluster.nodes) {
         expect(await statusOf(node, "before")).toBe(200);

@@ -30,7 +30,7 @@ test("the last node alive stays ready for S3 if every write had to reach it", as
   const [s3Port] = await freePorts(1);
   const last = cluster.node(0);
   for (const node of cluster.nodes) node.start(node === last ? { CASK_S3_API_PORT: String(s3Port) } : {});
-  await cluster.untilComplete();
+  await cluster.untilFormed();
   expect((await fetch(`${last.url}/files/docs/a`, { method: "PUT", body: "an object" })).ok).toBe(true);
 
   await Promise.all([cluster.node(1).kill(), cluster.node(2).kill()]);

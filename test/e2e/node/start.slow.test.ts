@@ -15,16 +15,6 @@ import { PROJECT_ROOT } from "../../support/rules/source-files.ts";
 const run = promisify(execFile);
 afterAll(() => folders.removeAll());
 
-/** `cask start` reports its nodes when they have met. Each counts for a quorum only once its metadata is complete. */
-async function untilComplete(nodes: readonly { url: string }[]): Promise<void> {
-  for (const { url } of nodes) {
-    await until(`the metadata of ${url} is complete`, async () => {
-      const { names } = await new Cask(url).requests.json<Status>("/status/");
-      return names.complete;
-    });
-  }
-}
-
 test("cask start runs a cluster, stores a sample, and ends all nodes on Ctrl-C", async () => {
   const { child, notes, nodes } = await start(["--nodes", "3", "--sample"]);
   const [first, second, third] = nodes.map(({ url }) => new Cask(url)) as [Cask, Cask, Cask];
@@ -58,7 +48,6 @@ test("cask start runs a cluster, stores a sample, and ends all nodes on Ctrl-C",
 
 test("a file is still there after the node that stored it has stopped, with the commands of the README", async () => {
   const { cwd, child, notes, nodes } = await start(["--nodes", "3"]);
-  await untilComplete(nodes);
   const readme = await readFile(`${PROJECT_ROOT}/README.md`, "utf8");
   const [, commands = ""] = /```sh\n(curl [^`]*kill [^`]*)```/.exec(readme) ?? [];
   const here = commands

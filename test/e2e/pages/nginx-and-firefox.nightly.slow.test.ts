@@ -9,7 +9,7 @@ import { BOSS } from "../../support/access/policies.ts";
 import { CHROMIUM, launchBrowser, logIn, menuOf, openPage, settingLine } from "../../support/processes/browser.ts";
 import { FIREFOX, Firefox } from "../../support/processes/firefox.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { startNodes, untilComplete } from "../../support/processes/local-nodes.ts";
+import { startNodes, untilFormed } from "../../support/processes/local-nodes.ts";
 import { until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { sendSigned } from "../../support/s3/signed-request.ts";
@@ -54,7 +54,7 @@ function s3For(bucket: string) {
       CASK_S3_API_PORT: "0",
       CASK_TLS_PROXY: "true",
     });
-    await untilComplete(nodes);
+    await untilFormed(nodes);
     const [port] = (await freePorts(1)) as [number];
     url = `https://127.0.0.1:${port}`;
     const folder = await folders.make();

@@ -19,7 +19,7 @@ beforeAll(async () => {
   });
   cluster.node(0).start();
   cluster.node(1).start();
-  await cluster.untilComplete();
+  await cluster.untilFormed();
   await untilLive(3);
 });
 afterAll(async () => {

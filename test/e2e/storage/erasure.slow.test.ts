@@ -34,7 +34,7 @@ beforeAll(async () => {
   cluster.node(0).start({ CASK_S3_API_PORT: String(s3Port) });
   cluster.node(1).start({ ...s3Settings(backend.url), CASK_STATE_DIR: cluster.node(1).root });
   cluster.node(2).start();
-  await cluster.untilComplete();
+  await cluster.untilFormed();
 });
 
 afterAll(async () => {

@@ -34,7 +34,7 @@ afterAll(() => folders.removeAll());
       try {
         node.start();
         await until("the node is ready", async () => (await readiness()) === 200);
-        await cluster.untilComplete();
+        await cluster.untilFormed();
         execFileSync("fsfreeze", ["-f", mounted]);
         try {
           expect((await post(node, Buffer.from("while writes hang"))).status).toBe(503);

@@ -3,7 +3,7 @@ import type { StatusOfAll } from "../../../src/api/schemas/status.ts";
 import { Cask } from "../../../src/client/cask-on-node.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import type { StartedNode } from "../../../src/server/node/start-node.ts";
-import { SECRET, startNodes, untilComplete } from "../../support/processes/local-nodes.ts";
+import { SECRET, startNodes, untilFormed } from "../../support/processes/local-nodes.ts";
 import { eventually } from "../../support/processes/processes.ts";
 
 /** Real nodes that talk over HTTP and gossip, in this process. */
@@ -11,7 +11,7 @@ let nodes: StartedNode[];
 let urls: string[];
 beforeAll(async () => {
   nodes = await startNodes(3, { CASK_REPLICATION: "2", CASK_WRITE_QUORUM: "2", CASK_ZONE: "here" });
-  await untilComplete(nodes);
+  await untilFormed(nodes);
   urls = nodes.map(({ url }) => url);
 });
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));

@@ -9,7 +9,7 @@ import { withUrls } from "../machines/commands.ts";
 import { Fleet } from "../machines/fleet.ts";
 import { PORTS, ROOT } from "../machines/machine.ts";
 import { freePorts } from "../processes/free-ports.ts";
-import { INHERITED, ProcessCluster, type Status, until } from "../processes/processes.ts";
+import { INHERITED, ProcessCluster, untilFormed as untilFormedWith } from "../processes/processes.ts";
 
 export interface Member {
   readonly url: string;
@@ -131,14 +131,6 @@ async function machines({ count, built, settings }: SiteOptions): Promise<Site> 
   return { members, token: ROOT.secret, upgrades, remove: () => fleet.remove() };
 }
 
-/** Resolves when each member sees all others, and has complete metadata. */
-export async function untilFormed({ members, token }: Site): Promise<void> {
-  const headers = { accept: "application/json", ...(token && { authorization: `Bearer ${token}` }) };
-  for (const { url } of members) {
-    await until(`${url} has met all others`, async () => {
-      const status = (await (await fetch(`${url}/status/`, { headers })).json()) as Status;
-      const aliveCount = status.members.filter(({ state }) => state === "alive").length;
-      return status.names.complete && aliveCount >= members.length - 1;
-    });
-  }
+export function untilFormed({ members, token }: Site): Promise<void> {
+  return untilFormedWith(members, token);
 }

@@ -45,5 +45,5 @@ export async function startThreeNodes(): Promise<void> {
   cluster = await ProcessCluster.prepare(3, SETTINGS);
   const ports = await freePorts(3);
   startMembers(cluster.nodes.map((node, i) => memberAt(node, "127.0.0.1", ports[i] as number)));
-  await cluster.untilComplete();
+  await cluster.untilFormed();
 }

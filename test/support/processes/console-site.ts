@@ -7,7 +7,7 @@ import { BOSS } from "../access/policies.ts";
 import { type Credentials, sendRaw, sendSigned } from "../s3/signed-request.ts";
 import { launchBrowser, logIn, openPage } from "./browser.ts";
 import { FaultyProxy } from "./faulty-proxy.ts";
-import { startNodes, untilComplete } from "./local-nodes.ts";
+import { startNodes, untilFormed } from "./local-nodes.ts";
 
 /** Nodes behind a `FaultyProxy`, a browser that is logged in as boss, and another client that uses S3. */
 export class ConsoleSite {
@@ -33,7 +33,7 @@ export class ConsoleSite {
         CASK_S3_API_PORT: "0",
         CASK_PUBLIC_METRICS: "none",
       });
-      await untilComplete(this.nodes);
+      await untilFormed(this.nodes);
       this.proxy = await FaultyProxy.start(this.nodes.map(({ url }) => url));
       this.browser = await launchBrowser();
       ({ page: this.page, problems: this.problems } = await openPage(this.browser));

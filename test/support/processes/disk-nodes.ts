@@ -6,7 +6,7 @@ import { type StartedNode, startNode } from "../../../src/server/node/start-node
 import { freePorts } from "./free-ports.ts";
 import { SECRET } from "./local-nodes.ts";
 import { printedBy } from "./printed.ts";
-import { until } from "./processes.ts";
+import { until, untilFormed } from "./processes.ts";
 
 export const AS_OPERATOR = { "x-cask-cluster-secret": SECRET };
 
@@ -54,12 +54,13 @@ export class DiskNodes {
   /** Starts the nodes that are stopped, and waits until all count for quorums and listings. */
   async start(more: Settings = {}): Promise<void> {
     await Promise.all(this.urls.map((_url, i) => this.startOne(i, more)));
+    await untilFormed(this.urls.map((url) => ({ url })));
     for (const i of this.urls.keys()) {
-      await until(`node${i} is complete`, async () => {
-        const { node, names, members, repair } = await this.status(i);
+      await until(`node${i} has its replicas`, async () => {
+        const { node, members, repair } = await this.status(i);
         const others = members.filter(({ state, incomplete }) => state === "alive" && !incomplete);
         const hasListed = repair.inventory.keys !== null;
-        return names.complete && !node.incomplete && hasListed && others.length === this.urls.length - 1;
+        return !node.incomplete && hasListed && others.length === this.urls.length - 1;
       });
     }
   }

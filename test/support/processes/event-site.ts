@@ -16,7 +16,7 @@ export async function clusterWithRule(count: number, hookUrl: string): Promise<P
   const [port] = await freePorts(1);
   try {
     for (const [i, node] of cluster.nodes.entries()) node.start(i === 0 ? { CASK_S3_API_PORT: String(port) } : {});
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     for (const [query, body] of [
       ["", ""],
       ["?notification", notificationXml("hook")],

@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { formationOf, hasMet } from "../../../src/api/status/formation.ts";
 import type { Status } from "../../../src/api/status/status.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { freePorts } from "./free-ports.ts";
-import { until } from "./processes.ts";
+import { untilFormed as untilFormedWith } from "./processes.ts";
 
 export const SECRET = "a secret for tests";
 
@@ -36,16 +37,12 @@ export async function startNodes(
   return nodes;
 }
 
-/** Resolves when every node has compared its metadata with all others. Only then does it count for a quorum. */
-export async function untilComplete(nodes: readonly StartedNode[]): Promise<void> {
-  for (const { url } of nodes) {
-    await until(`the metadata of ${url} is complete`, async () => (await statusAt(url)).names.complete);
-  }
+export function untilFormed(nodes: readonly StartedNode[]): Promise<void> {
+  return untilFormedWith(nodes, STATUS_TOKEN);
 }
 
 export async function hasJoined(url: string, othersCount: number): Promise<boolean> {
-  const { node, members } = await statusAt(url);
-  return node.joined && members.filter(({ state }) => state === "alive").length >= othersCount;
+  return hasMet(formationOf(await statusAt(url)), 1 + othersCount);
 }
 
 async function statusAt(url: string): Promise<Status> {

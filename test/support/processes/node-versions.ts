@@ -67,7 +67,7 @@ export function testCluster({ version, program }: NodeVersion): void {
     const cluster = await ProcessCluster.prepare(3, settings);
     try {
       for (const node of cluster.nodes) Object.assign(node, { program }).start();
-      await cluster.untilComplete();
+      await cluster.untilFormed();
       await storeAndFetch(cluster, program);
       await until("the index has the files", async () => namesIn(index) === "a.txt,large");
       expect(cluster.nodes.flatMap(({ output }) => output.match(/.*(ERR_SQLITE|TypeError).*/g) ?? [])).toEqual([]);

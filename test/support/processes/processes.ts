@@ -5,6 +5,7 @@ import { mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { formationOf, indexOfUnformed } from "../../../src/api/status/formation.ts";
 import { StoredReplicas } from "../storage/stored-replicas.ts";
 import { freePorts } from "./free-ports.ts";
 
@@ -169,7 +170,7 @@ export class ProcessCluster {
     const cluster = await ProcessCluster.prepare(count, more);
     for (const node of cluster.nodes) node.start();
     try {
-      await cluster.untilComplete();
+      await cluster.untilFormed();
     } catch (error) {
       await cluster.stop();
       throw error;
@@ -205,23 +206,8 @@ export class ProcessCluster {
     );
   }
 
-  /**
-   * Resolves when every node has also compared its metadata with all others, and so counts for a quorum. A new node
-   * begins with its write quorum, and learns in a further round that all use the majority. If a node stops before that,
-   * the others must assume that it holds changes alone, and refuse requests until it is back.
-   */
-  async untilComplete(): Promise<void> {
-    await this.untilMet();
-    for (const node of this.nodes) {
-      await until(`the metadata of ${node.name} is complete`, async () => (await node.status()).names.complete);
-    }
-    await until("all nodes count on the same quorum", async () => {
-      const statuses = await Promise.all(this.nodes.map((node) => node.status()));
-      const lowestQuorum = Math.min(...statuses.map(({ names }) => names.quorum));
-      if (!statuses.some(({ names }) => names.least_quorum < lowestQuorum)) return true;
-      await this.node(0).json("/status/?notices"); // an idle node would wait a minute for that round
-      return false;
-    });
+  untilFormed(): Promise<void> {
+    return untilFormed(this.nodes, this.node(0).token);
   }
 
   async stop(): Promise<void> {
@@ -292,6 +278,22 @@ export async function eventually(assertions: () => Promise<void>, timeoutMs = 30
     return true;
   };
   await until("the assertions pass", pass, timeoutMs);
+}
+
+/** Resolves when the nodes at these URLs have formed a cluster. Nodes with access keys need a `token`. */
+export async function untilFormed(nodes: readonly { readonly url: string }[], token?: string): Promise<void> {
+  const headers = { accept: "application/json", ...(token && { authorization: `Bearer ${token}` }) };
+  const statusAt = async (url: string) => (await (await fetch(url, { headers })).json()) as Status;
+  await until("the cluster has formed", async () => {
+    const statuses = await Promise.all(nodes.map(({ url }) => statusAt(`${url}/status/`)));
+    const formations = statuses.map(formationOf);
+    const index = indexOfUnformed(formations);
+    if (index === -1) return true;
+    const url = nodes[index]?.url;
+    // An idle node would wait a minute for the round that raises its least quorum.
+    if (formations.every(({ isComplete }) => isComplete)) await statusAt(`${url}/status/?notices`);
+    throw new Error(`${url} reports ${JSON.stringify(formations[index])}`);
+  });
 }
 
 export interface Stored {

@@ -22,7 +22,7 @@ export function useS3Cluster(): void {
     cluster = await ProcessCluster.prepare(3, { CASK_REPLICATION: "3", CASK_WRITE_QUORUM: "2" });
     const ports = await freePorts(3);
     for (const [i, node] of cluster.nodes.entries()) node.start({ CASK_S3_API_PORT: String(ports[i]) });
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     clients = ports.map((port) => s3ClientFor(`http://127.0.0.1:${port}`, { maxAttempts: 3 }));
     await client(0).send(new CreateBucketCommand({ Bucket }));
   }, 60_000);

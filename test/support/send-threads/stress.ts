@@ -47,7 +47,7 @@ export async function stressDownloads(options: StressOptions) {
     // Every byte is compared anyway, and the checksums of pooled buffers would take most of the node's time.
     node.preload += ';delete globalThis[Symbol.for("cask.checksBuffers")];';
     node.start();
-    await cluster.untilComplete();
+    await cluster.untilFormed();
     const stress = new Stress(node, options);
     await stress.run();
     const { faults, counts } = stress;

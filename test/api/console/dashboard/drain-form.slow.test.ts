@@ -1,13 +1,13 @@
 import type { Status } from "../../../../src/api/status/status.ts";
 import type { StartedNode } from "../../../../src/server/node/start-node.ts";
-import { SECRET, startNodes, untilComplete } from "../../../support/processes/local-nodes.ts";
+import { SECRET, startNodes, untilFormed } from "../../../support/processes/local-nodes.ts";
 
 let nodes: StartedNode[] = [];
 let shown: StartedNode;
 let other: StartedNode;
 beforeAll(async () => {
   nodes = await startNodes(3, { CASK_REPLICATION: "2" });
-  await untilComplete(nodes);
+  await untilFormed(nodes);
   [shown, other] = nodes as [StartedNode, StartedNode];
 }, 60_000);
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));

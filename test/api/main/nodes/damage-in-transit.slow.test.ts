@@ -6,7 +6,7 @@ import * as S3 from "@aws-sdk/client-s3";
 import { MIB } from "../../../../src/core/limits.ts";
 import { type StartedNode, startNode } from "../../../../src/server/node/start-node.ts";
 import { freePorts } from "../../../support/processes/free-ports.ts";
-import { hasJoined, SECRET, untilComplete } from "../../../support/processes/local-nodes.ts";
+import { hasJoined, SECRET, untilFormed } from "../../../support/processes/local-nodes.ts";
 import { s3ClientFor } from "../../../support/s3/s3-client.ts";
 import { bytesOf } from "../../../support/storage/store-blob.ts";
 
@@ -64,7 +64,7 @@ beforeAll(async () => {
     CASK_WRITEABLE: "false",
   });
   for (const { url } of [holder, reader]) while (!(await hasJoined(url, 1))) await sleep(10);
-  await untilComplete([holder, reader]);
+  await untilFormed([holder, reader]);
   s3 = s3ClientFor(reader.s3Url);
   await s3.send(new S3.PutObjectCommand({ Bucket, Key: "source", Body: CONTENT }));
 });

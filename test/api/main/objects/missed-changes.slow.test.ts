@@ -2,7 +2,7 @@ import { CaskError } from "../../../../src/core/errors.ts";
 import { Exchange, type ExchangeOptions } from "../../../../src/model/metadata/replication/exchange.ts";
 import { MetadataStore } from "../../../../src/model/metadata/store/metadata-store.ts";
 import type { StartedNode } from "../../../../src/server/node/start-node.ts";
-import { SECRET, startNodes, untilComplete } from "../../../support/processes/local-nodes.ts";
+import { SECRET, startNodes, untilFormed } from "../../../support/processes/local-nodes.ts";
 import { until } from "../../../support/processes/processes.ts";
 
 type Asking = Pick<Exchange, "all"> & {
@@ -52,7 +52,7 @@ beforeAll(async () => {
     return ask.call(this, uuid, cutOff === uuid || cutOff === this.options.view().self ? refuse : request);
   });
   nodes = await startNodes(3, { CASK_WRITE_QUORUM: "2", CASK_S3_API_PORT: "0" });
-  await untilComplete(nodes);
+  await untilFormed(nodes);
   for (const node of [0, 1, 2]) await until("it lists", async () => (await send(http(node, "/files/"))).status === 200);
   await send(s3(0, "/docs"), "PUT");
 });
