@@ -26,8 +26,17 @@ vm.compileFunction = (source, parameters = [], options = {}) => {
   return scripts.get(filename)?.script.runInContext(parsingContext);
 };
 
-/** jest's environment for Node.js, with less work for the processor. */
+/** Covers a process that is frozen for two seconds on a busy machine. */
+const GRACE_MS = 3_000;
+
+/** jest's environment for Node.js, with less work for the processor, and the grace of `processes/grace.ts`. */
 class Environment extends TestEnvironment {
+  constructor(...[config, context]: ConstructorParameters<typeof TestEnvironment>) {
+    super(config, context);
+    const hasRealTimeouts = "real-timeouts" in context.docblockPragmas;
+    if (!hasRealTimeouts) Reflect.set(this.global, Symbol.for("cask.graceMs"), GRACE_MS);
+  }
+
   override async setup(): Promise<void> {
     await super.setup();
     vm.runInContext(`const { ${CONSTANTS.join()} } = globalThis;`, this.context as vm.Context);

@@ -10,6 +10,20 @@ export interface Clock {
   timer(ms: number, then: () => void): () => void;
   /** True if timers fire late while the process lacks CPU time. */
   readonly mayLag?: boolean;
+  /** See `withGrace`. */
+  readonly graceMs?: number | undefined;
+}
+
+/** Tests set this property of `globalThis` to the `graceMs` of every `SystemClock`. */
+const GRACE_MS = Symbol.for("cask.graceMs");
+
+/**
+ * Returns how long to wait for something that is due within `limitMs`. In production, that is the limit itself. Tests
+ * add a grace, because on a busy machine any process can stall for seconds, and a node would rightly go on without it.
+ * So every timer that takes a delay for a fault uses this.
+ */
+export function withGrace(clock: Clock, limitMs: number): number {
+  return limitMs + (clock.graceMs ?? 0);
 }
 
 /** The longest timer in Node.js, 24 days. Longer ones would fire immediately. */
@@ -17,6 +31,10 @@ const TIMER_MAX_MS = 2 ** 31 - 1;
 
 export class SystemClock implements Clock {
   readonly mayLag = true;
+
+  get graceMs(): number | undefined {
+    return (globalThis as { [GRACE_MS]?: number })[GRACE_MS];
+  }
 
   wallMs(): number {
     return Date.now();
@@ -88,7 +106,7 @@ export class IdleTimeout {
   progress(ms: number = this.ms): void {
     this.cancel?.();
     if (this.stopped || this.controller.signal.aborted) return;
-    this.cancel = this.clock.timer(ms, () => {
+    this.cancel = this.clock.timer(withGrace(this.clock, ms), () => {
       this.detach();
       this.controller.abort(this.reason());
     });

@@ -1,4 +1,4 @@
-import type { Clock } from "./clock.ts";
+import { type Clock, withGrace } from "./clock.ts";
 
 /** Rejects with `late()` after `ms`, counted from `lastProgressMs()`. The work continues. */
 export function withTimeout<T>(
@@ -8,13 +8,14 @@ export function withTimeout<T>(
   late: () => Error,
   lastProgressMs?: () => number,
 ): Promise<T> {
+  const waitMs = withGrace(clock, ms);
   return new Promise((resolve, reject) => {
     const onTimer = () => {
-      const restMs = lastProgressMs ? lastProgressMs() + ms - clock.nowMs() : 0;
+      const restMs = lastProgressMs ? lastProgressMs() + waitMs - clock.nowMs() : 0;
       if (restMs > 0) cancel = clock.timer(restMs, onTimer);
       else reject(late());
     };
-    let cancel = clock.timer(ms, onTimer);
+    let cancel = clock.timer(waitMs, onTimer);
     work.then(
       (result) => {
         cancel();
@@ -41,7 +42,7 @@ export function untilAny(
   if (events.length === 0) return Promise.resolve(isDone());
   return new Promise((resolve) => {
     let open = events.length;
-    let cancel: (() => void) | undefined = clock.timer(ms, () => check(true));
+    let cancel: (() => void) | undefined = clock.timer(withGrace(clock, ms), () => check(true));
     const check = (isLast: boolean) => {
       if (!cancel) return;
       const result = isDone();

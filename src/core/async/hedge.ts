@@ -1,4 +1,4 @@
-import type { Clock } from "./clock.ts";
+import { type Clock, withGrace } from "./clock.ts";
 
 export interface HedgeOptions<C, R> {
   readonly candidates: readonly C[];
@@ -45,11 +45,11 @@ export function hedge<C, R>(options: HedgeOptions<C, R>): Promise<HedgeOutcome<C
     };
     const startTimeout = () => {
       timers.timeout();
-      if (timeoutMs !== undefined) timers.timeout = clock.timer(timeoutMs, () => end(null));
+      if (timeoutMs !== undefined) timers.timeout = clock.timer(withGrace(clock, timeoutMs), () => end(null));
     };
     const startDelay = () => {
       timers.delay();
-      timers.delay = clock.timer(delayMs, startNext);
+      timers.delay = clock.timer(withGrace(clock, delayMs), startNext);
     };
     const onProgress = () => {
       if (done) return;

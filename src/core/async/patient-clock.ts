@@ -17,6 +17,7 @@ const STRETCH_MAX = 12;
 export function patient(clock: Clock): Clock {
   if (!clock.mayLag) return clock;
   return {
+    graceMs: clock.graceMs,
     wallMs: () => clock.wallMs(),
     nowMs: () => clock.nowMs(),
     sleep: (ms, signal) => clock.sleep(ms, signal),

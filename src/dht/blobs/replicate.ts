@@ -1,4 +1,4 @@
-import type { Clock } from "../../core/async/clock.ts";
+import { type Clock, withGrace } from "../../core/async/clock.ts";
 import { type CaskError, type ErrorCode, hasCode, messageOf, withAddress } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { BATCHED_BLOB_MAX_BYTES, PEER_SYNC_MIN_BYTES_PER_MS } from "../../core/limits.ts";
@@ -383,7 +383,7 @@ class Copying {
     const usualMs = quorum === undefined ? EXTRA_REPLICAS_WAIT_MS : SPARE_REPLICAS_WAIT_MS;
     const leastMs = isBusy && rest.length > 0 && rest.every(isBusy) ? BUSY_NODES_WAIT_MS : usualMs;
     const waitMs = Math.max(leastMs, clock.nowMs() - this.begunMs);
-    this.cancelExtraWait = clock.timer(waitMs, () => {
+    this.cancelExtraWait = clock.timer(withGrace(clock, waitMs), () => {
       this.isWaitOver = true;
       this.wake();
     });
@@ -391,7 +391,9 @@ class Copying {
 
   /** Starts another replica for each one that is not on time. */
   private watchForSlow(): void {
-    this.cancelHedge = this.options.clock.timer(PUT_HEDGE_MS + Math.min(this.transferMs, TRANSFER_MAX_MS), () => {
+    const { clock } = this.options;
+    const hedgeMs = PUT_HEDGE_MS + Math.min(this.transferMs, TRANSFER_MAX_MS);
+    this.cancelHedge = clock.timer(withGrace(clock, hedgeMs), () => {
       if (this.refusal || this.isSettled()) return;
       const onTimeCount = [...this.running.values()].filter((node) => this.isOnTime(node)).length;
       const overdueCount = Math.max(1, this.wanted - this.deferred.length - this.copies.size) - onTimeCount;

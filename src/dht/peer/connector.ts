@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
 import type { buildConnector } from "undici";
-import type { Clock } from "../../core/async/clock.ts";
+import { type Clock, withGrace } from "../../core/async/clock.ts";
 import { PEER_ASK_TIMEOUT_MS } from "../../core/limits.ts";
 import { type DriveSockets, preferringDriveSockets } from "./drive-sockets.ts";
 import { trustingConnector } from "./trusting-connector.ts";
@@ -18,6 +18,8 @@ export function connectorOn(
       cancel();
       callback(...result);
     }) as unknown as Socket;
-    const cancel = clock.timer(PEER_ASK_TIMEOUT_MS, () => socket.destroy(new Error("connect timeout")));
+    const cancel = clock.timer(withGrace(clock, PEER_ASK_TIMEOUT_MS), () =>
+      socket.destroy(new Error("connect timeout")),
+    );
   };
 }

@@ -9,6 +9,7 @@ import type { Peer } from "./peer.ts";
  */
 export function lenient(clock: Clock, signOfLifeMs: () => number, maxLateMs = WAIT_MAX_MS): Clock {
   return {
+    graceMs: clock.graceMs,
     wallMs: () => clock.wallMs(),
     nowMs: () => clock.nowMs(),
     sleep: (ms, signal) => clock.sleep(ms, signal),

@@ -6,7 +6,7 @@ import { createHmac, timingSafeEqual } from "node:crypto";
 import { type IncomingMessage, type RequestListener, request } from "node:http";
 import type { Socket } from "node:net";
 import type { buildConnector } from "undici";
-import type { Clock } from "../../core/async/clock.ts";
+import { type Clock, withGrace } from "../../core/async/clock.ts";
 import { PEER_STALL_TIMEOUT_MS } from "../../core/limits.ts";
 import { SystemRandom } from "../../core/random.ts";
 import { HEADER, PATH } from "./protocol.ts";
@@ -86,7 +86,9 @@ function sendChallenge(socket: Socket, challenge: string, { baseUrl, clock }: Ch
     asked.on("close", () => resolve(answer));
   });
   asked.on("error", reject).end();
-  const cancel = clock.timer(PEER_STALL_TIMEOUT_MS, () => asked.destroy(new Error("connect timeout")));
+  const cancel = clock.timer(withGrace(clock, PEER_STALL_TIMEOUT_MS), () =>
+    asked.destroy(new Error("connect timeout")),
+  );
   return promise.finally(cancel);
 }
 

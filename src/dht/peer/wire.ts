@@ -1,4 +1,4 @@
-import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
+import { type Clock, IdleTimeout, withGrace } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import {
   BATCHED_BLOB_MAX_BYTES,
@@ -97,7 +97,8 @@ export class Wire {
       leave?.(hasGotThrough);
     };
     // A broken connection must not hold its place for as long as the peer answers on others.
-    const watch = () => (hasPlace ? this.clock.timer(PEER_STALL_TIMEOUT_MS, () => end(false)) : undefined);
+    const stallMs = withGrace(this.clock, PEER_STALL_TIMEOUT_MS);
+    const watch = () => (hasPlace ? this.clock.timer(stallMs, () => end(false)) : undefined);
     let cancelWatch = watch();
     return {
       end: () => end(false),

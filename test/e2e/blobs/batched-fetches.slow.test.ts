@@ -31,7 +31,7 @@ test("returns the right small blobs in batches, and handles large, absent and da
     damaged = key;
     break;
   }
-  const answers = await fetchAll(cluster.node(0), [...blobs.keys(), ...absent], cluster.nodes);
+  const answers = await fetchAll(cluster.node(0), [...blobs.keys(), ...absent]);
   for (const [key, bytes] of blobs) {
     if (key === damaged) expect(answers.get(key)?.status).toBe(503);
     else expect(answers.get(key)?.bytes.equals(bytes)).toBe(true);

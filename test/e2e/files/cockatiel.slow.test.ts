@@ -12,7 +12,6 @@ import {
   startThreeNodes,
 } from "../../support/processes/cockatiel-site.ts";
 import { eventually, until } from "../../support/processes/processes.ts";
-import { withoutStall } from "../../support/processes/stalls.ts";
 
 async function queues(member: Member) {
   const { queues } = (await (await fetch(`${member.url}/_status`)).json()) as {
@@ -21,16 +20,13 @@ async function queues(member: Member) {
   return members.filter((other) => other !== member).map(({ node }) => queues[node.url]?.length);
 }
 
-/** Uploads through node0, and reads its queues at once. A repeated upload gets a prefix, so that it is a new object too. */
-function putWithoutStall(path: string, body: string) {
-  const untilQueuesAreEmpty = () => eventually(async () => expect(await queues(at(0))).toEqual([0, 0]));
-  return withoutStall(untilQueuesAreEmpty, async (attempt) => {
-    const prefix = attempt === 1 ? "" : `/attempt${attempt}`;
-    const oldBlobs = await at(0).node.copies.keys();
-    const stored = await put(at(0), prefix + path, body);
-    expect(stored.status).toBe(201);
-    return { ...stored, oldBlobs, queued: await queues(at(0)) };
-  });
+/** Uploads through node0, and reads its queues at once. */
+async function putAndInspect(path: string, body: string) {
+  await eventually(async () => expect(await queues(at(0))).toEqual([0, 0]));
+  const oldBlobs = await at(0).node.copies.keys();
+  const stored = await put(at(0), path, body);
+  expect(stored.status).toBe(201);
+  return { ...stored, oldBlobs, queued: await queues(at(0)) };
 }
 
 describe("three nodes", () => {
@@ -38,7 +34,7 @@ describe("three nodes", () => {
   afterAll(() => cluster.stop());
 
   test("every node has each uploaded file on its disk, and loses each deleted one", async () => {
-    const { path, copies, oldBlobs, queued } = await putWithoutStall("/foo/bar.txt", "everywhere");
+    const { path, copies, oldBlobs, queued } = await putAndInspect("/foo/bar.txt", "everywhere");
     expect(copies).toBe("3/3");
     expect(queued).toEqual([0, 0]);
     for (const member of members) {
@@ -53,7 +49,7 @@ describe("three nodes", () => {
   test("files with odd names reach all nodes, and hold nothing up", async () => {
     const sha1 = createHash("sha1").update("odd").digest("hex");
     for (const odd of ["a b", "%2e%2e", "http:%2f%2fhost%2f", "%F0%9F%A6%9C", "%22%27%5C%3Cb%3E", "x".repeat(900)]) {
-      const { path, queued } = await putWithoutStall(`/${odd}_${sha1}.txt`, "odd");
+      const { path, queued } = await putAndInspect(`/${odd}_${sha1}.txt`, "odd");
       expect(queued).toEqual([0, 0]);
       for (const member of members) expect(await read(member, path)).toBe("odd");
     }

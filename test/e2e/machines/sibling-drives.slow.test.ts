@@ -7,7 +7,6 @@ import { MIB } from "../../../src/core/limits.ts";
 import { alone } from "../../support/machines/commands.ts";
 import { fleet, reason, recovered, soon, upload, useFleet } from "../../support/machines/drive-site.ts";
 import { type Machine, PORTS, ROOT } from "../../support/machines/machine.ts";
-import { withoutStall } from "../../support/processes/stalls.ts";
 import { makeImage, whileMounted, whyNoLoopDisk } from "../../support/storage/loop-disk.ts";
 
 const whyNoMounts = reason ?? whyNoLoopDisk();
@@ -66,9 +65,8 @@ async function uploadLarge(machine: Machine, s3: S3) {
 (reason ? test.skip : test)("drives copy and read each other's files, and a holder learns of damage", async () => {
   const machine = fleet.add(4);
   const s3 = await start(machine);
-  const settle = () => recovered(machine, machine.driveCount);
-  // A drive that stalls is rightly sent the bytes, or a fourth drive gets a replica.
-  const { Body, replica, costBytes } = await withoutStall(settle, () => uploadLarge(machine, s3));
+  await recovered(machine, machine.driveCount);
+  const { Body, replica, costBytes } = await uploadLarge(machine, s3);
   // Three replicas and perhaps a staged file. Sending them through sockets would add two or three times the size.
   expect(costBytes).toBeLessThan(4.5 * Body.length);
 
@@ -86,8 +84,7 @@ async function uploadLarge(machine: Machine, s3: S3) {
     const path = join(dataFolder(machine, drive), replica);
     const intact = readFileSync(path);
     writeFileSync(path, damaged(intact), { flag: "r+" });
-    // A download waits only a second for the holder to hash its replica.
-    await withoutStall(settle, checkDownload);
+    await checkDownload();
     if (quarantined().length > 0) break;
     writeFileSync(path, intact);
   }

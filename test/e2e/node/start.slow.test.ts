@@ -8,8 +8,7 @@ import { Cask } from "../../../src/client/cask-on-node.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { folders, start } from "../../support/processes/cask-start.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { type Status, until } from "../../support/processes/processes.ts";
-import { withoutStall } from "../../support/processes/stalls.ts";
+import { until } from "../../support/processes/processes.ts";
 import { PROJECT_ROOT } from "../../support/rules/source-files.ts";
 
 const run = promisify(execFile);
@@ -22,20 +21,12 @@ test("cask start runs a cluster, stores a sample, and ends all nodes on Ctrl-C",
   await first.bucket("docs").put("a", "a");
   expect(await (await third.bucket("docs").get("a"))?.text()).toBe("a");
 
-  // The client asks nodes that have a replica. An upload passes over an owner that stalls or is suspected.
-  const untilAllAreAlive = () =>
-    until("no node is suspected", async () => {
-      const { members } = await second.requests.json<Status>("/status/");
-      return members.every(({ state }) => state === "alive");
-    });
-  const { text, key, copies } = await withoutStall(untilAllAreAlive, async (attempt) => {
-    const text = `b${attempt}`;
-    const { key } = await second.store(text);
-    const { copies } = await first.requests.json<{ copies: { base_url: string; state: string }[] }>(
-      `/file/${key}/copies`,
-    );
-    return { text, key, copies };
-  });
+  // The client asks nodes that have a replica.
+  const text = "b";
+  const { key } = await second.store(text);
+  const { copies } = await first.requests.json<{ copies: { base_url: string; state: string }[] }>(
+    `/file/${key}/copies`,
+  );
   const holders = copies.filter(({ state }) => state === "present").map(({ base_url: url }) => url);
   const all = new Probe({ nodes: nodes.map(({ url }) => url) });
   expect([...(await all.ownersOf(key))].sort()).toEqual(holders.sort());

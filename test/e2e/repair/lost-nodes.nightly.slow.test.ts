@@ -1,7 +1,6 @@
 import { rm } from "node:fs/promises";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { fetchFile, type NodeProcess, ProcessCluster, post, until } from "../../support/processes/processes.ts";
-import { fetchWithoutStall } from "../../support/processes/stalls.ts";
 import { expectAll, storeSome } from "../../support/processes/stored-files.ts";
 
 let cluster: ProcessCluster;
@@ -45,7 +44,7 @@ test("with one node suspended, downloads and uploads go on", async () => {
   // There are fewer silent nodes than replicas, so "absent" is certain even with one suspended
   // node.
   const absent = keyOfBytes(Buffer.from("never stored"));
-  expect((await fetchWithoutStall(first, absent, [first, second])).status).toBe(404);
+  expect((await fetchFile(first, absent)).status).toBe(404);
   for (let i = 0; i < 8; i++) {
     const result = await post(i % 2 ? first : second, Buffer.from(`with one node suspended ${i}`));
     expect(result).toMatchObject({ status: 200, success: true });
@@ -89,7 +88,7 @@ test("a node that starts while its neighbors are down answers 503 for blobs it d
   expect((await fetchFile(alone, key)).status).toBe(503);
   cluster.node(1).start();
   await cluster.untilMet();
-  expect((await fetchWithoutStall(alone, key, cluster.nodes)).status).toBe(404);
+  expect((await fetchFile(alone, key)).status).toBe(404);
 }, 60_000);
 
 test("a restarted node keeps its UUID and all members it has ever met, so that one that is down still counts", async () => {
@@ -112,7 +111,7 @@ test("an empty disk under a known UUID is detected, and its node answers 503 for
   // while one node is missing, the empty one cannot find out everything that it should store
   await third.kill();
   const key = keyOfBytes(Buffer.from("never stored"));
-  expect((await fetchWithoutStall(first, key, [first, second])).status).toBe(404);
+  expect((await fetchFile(first, key)).status).toBe(404);
   await second.kill();
   await rm(second.root, { recursive: true });
   second.start();
@@ -128,5 +127,5 @@ test("an empty disk under a known UUID is detected, and its node answers 503 for
     async () => !(await second.status()).node.incomplete,
     30_000,
   );
-  expect((await fetchWithoutStall(first, key, cluster.nodes)).status).toBe(404);
+  expect((await fetchFile(first, key)).status).toBe(404);
 }, 60_000);

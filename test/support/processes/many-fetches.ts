@@ -1,7 +1,6 @@
 import { randomBytes } from "node:crypto";
 import type { Key } from "../../../src/core/key.ts";
-import { type NodeProcess, post } from "./processes.ts";
-import { fetchWithoutStall } from "./stalls.ts";
+import { fetchFile, type NodeProcess, post } from "./processes.ts";
 
 /**
  * Many concurrent clients of a node that has almost none of the blobs, because its cache is small.
@@ -18,12 +17,12 @@ export async function storeMany(node: NodeProcess, count: number): Promise<Map<K
   return blobs;
 }
 
-export async function fetchAll(node: NodeProcess, keys: readonly Key[], running: readonly NodeProcess[]) {
+export async function fetchAll(node: NodeProcess, keys: readonly Key[]) {
   const answers = new Map<Key, { status: number; bytes: Buffer }>();
   const left = [...keys];
   const client = async () => {
     for (let key = left.pop(); key !== undefined; key = left.pop()) {
-      answers.set(key, await fetchWithoutStall(node, key, running));
+      answers.set(key, await fetchFile(node, key));
     }
   };
   await Promise.all(Array.from({ length: CLIENTS }, client));

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { formationOf, indexOfUnformed } from "../../../src/api/status/formation.ts";
 import { StoredReplicas } from "../storage/stored-replicas.ts";
 import { freePorts } from "./free-ports.ts";
+import { GRACE_VARIABLES } from "./grace.ts";
 
 /**
  * Real nodes: processes of `node dist/main.js` on loopback, configured by `CASK_*` variables.
@@ -21,7 +22,11 @@ const POLL_MIN_MS = 25;
 const POLL_MAX_MS = 250;
 export const SECRET = "a secret for tests";
 /** The variables that a process gets from the test that starts it. */
-export const INHERITED = { PATH: process.env["PATH"], NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"] };
+export const INHERITED = {
+  PATH: process.env["PATH"],
+  NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"],
+  ...GRACE_VARIABLES,
+};
 
 export interface NodeSettings {
   readonly [name: `CASK_${string}` | `AWS_${string}`]: string;

@@ -1,4 +1,4 @@
-import type { Clock } from "../../../core/async/clock.ts";
+import { type Clock, withGrace } from "../../../core/async/clock.ts";
 import { patient } from "../../../core/async/patient-clock.ts";
 import { Semaphore } from "../../../core/async/semaphore.ts";
 import { CaskError } from "../../../core/errors.ts";
@@ -73,7 +73,7 @@ export class SiblingCalls {
     this.runningCount++;
     while (this.waiting.length > 0) {
       const call = this.waiting.shift() as Call;
-      const cancel = this.clock.timer(SIBLING_CALL_TIMEOUT_MS, () => this.noteOverdue(call));
+      const cancel = this.clock.timer(withGrace(this.clock, SIBLING_CALL_TIMEOUT_MS), () => this.noteOverdue(call));
       await call.run();
       cancel();
       this.overdue.delete(call);

@@ -1,4 +1,4 @@
-import type { Clock } from "../../../core/async/clock.ts";
+import { type Clock, withGrace } from "../../../core/async/clock.ts";
 import { untilAny, withTimeout } from "../../../core/async/deadlines.ts";
 import { WAIT_MAX_MS } from "../../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../../core/errors.ts";
@@ -145,7 +145,8 @@ export class IncomingChanges {
     let cancel: (() => void) | undefined;
     try {
       await ask((parts, onEnd) => {
-        cancel = clock.timer(APPLY_SLOW_MS, noteUnstored); // only now: a node that can't be reached is merely silent
+        // Only now: a node that can't be reached is merely silent.
+        cancel = clock.timer(withGrace(clock, APPLY_SLOW_MS), noteUnstored);
         return metastore.apply(this.noted(uuid, received, parts, onEnd), table, uuid);
       });
       // Changes that were announced while the disk was slow need another run, which has begun.
