@@ -1,7 +1,7 @@
 /** The messages between a node and the process that has started it, and the node's side of them. */
 import type { ChildProcess } from "node:child_process";
 import type { Socket } from "node:net";
-import type { Formation } from "../../api/status/formation.ts";
+import type { Formation } from "../../api/schemas/formation.ts";
 import { type Clock, SystemClock } from "../../core/async/clock.ts";
 import { type Api, type ListenerOrder, type ListenerOutcome, SharedListeners } from "./shared-listeners.ts";
 

@@ -212,7 +212,10 @@ test("a node has 1.5 s to announce that it leaves", async () => {
 });
 
 test("a Go member gets a peer of its own kind", async () => {
-  const peer = thisMachine.makePeer(nodeInfoOf("go", { version: "unknown", start_nonce: "" }), stub({ config: {} }));
+  const peer = thisMachine.makePeer(
+    nodeInfoOf("go", { version: "unknown", start_nonce: "" }),
+    stub({ config: {}, clock: new ManualClock() }),
+  );
   expect(peer).toBeInstanceOf(GoPeer);
   await peer.close();
 });

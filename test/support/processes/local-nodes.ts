@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { formationOf, hasMet } from "../../../src/api/status/formation.ts";
+import { formationOf, hasMet } from "../../../src/api/schemas/formation.ts";
 import type { Status } from "../../../src/api/status/status.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { freePorts } from "./free-ports.ts";

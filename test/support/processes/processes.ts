@@ -5,7 +5,7 @@ import { mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { formationOf, indexOfUnformed } from "../../../src/api/status/formation.ts";
+import { formationOf, indexOfUnformed } from "../../../src/api/schemas/formation.ts";
 import { StoredReplicas } from "../storage/stored-replicas.ts";
 import { freePorts } from "./free-ports.ts";
 import { GRACE_VARIABLES } from "./grace.ts";
