@@ -13,10 +13,20 @@ sh deploy/link-node.sh
 slow='[.]slow[.]'
 status=0
 
-# failed CHECK: fails the run at its end, and tells .ci/run which of its checks repeats the step. Jest names its files itself.
+# failed CHECK: fails the run at its end, and tells .ci/run which of its checks repeats the step.
 failed() {
   status=1
   [ -z "${CI_FAILURES-}" ] || echo "$1" >>"$CI_FAILURES"
+}
+
+# jest_step CHECK COMMAND...: Jest names its failed files itself. If it fails without naming any, the whole CHECK must be repeated.
+jest_step() {
+  check=$1
+  shift
+  known_bytes=$(wc -c <"${CI_FAILURES:-/dev/null}")
+  "$@" && return
+  status=1
+  [ "$(wc -c <"${CI_FAILURES:-/dev/null}")" != "$known_bytes" ] || failed "$check"
 }
 
 # The simulator makes many short-lived objects. With a large heap, V8 collects them less often.
@@ -54,10 +64,10 @@ fi
 slow_tests() {
   pattern=$1
   shift
-  node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers "$@" --testPathIgnorePatterns=test/e2e -- "$pattern" ||
-    status=1
+  jest_step slow node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers "$@" \
+    --testPathIgnorePatterns=test/e2e -- "$pattern"
   # Many of these wait for timers of real nodes.
-  jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts "$@" -- "test/e2e/.*$pattern" || status=1
+  jest_step slow jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts "$@" -- "test/e2e/.*$pattern"
 }
 
 nightly='[.]nightly[.]slow[.]'
@@ -84,7 +94,7 @@ fi
 npm run --silent lint || failed lint
 tsc -p tsconfig.browser.json || failed types
 
-node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers \
-  --testPathIgnorePatterns=test/e2e --testPathIgnorePatterns="$slow" || status=1
-jest --testPathIgnorePatterns="$slow" -- test/e2e || status=1
+jest_step test node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers \
+  --testPathIgnorePatterns=test/e2e --testPathIgnorePatterns="$slow"
+jest_step test jest --testPathIgnorePatterns="$slow" -- test/e2e
 exit $status

@@ -3,7 +3,7 @@ import { MIB } from "../../../src/core/limits.ts";
 import { reserveFor } from "../../../src/core/space-policy.ts";
 import { MemoryBackend } from "../../../src/dht/storage/memory.ts";
 import type { StartedNode } from "../../../src/server/node/start-node.ts";
-import { SECRET, startNodes, untilComplete } from "../../support/processes/local-nodes.ts";
+import { SECRET, startNodes, untilFormed } from "../../support/processes/local-nodes.ts";
 import { until } from "../../support/processes/processes.ts";
 import { bytesOf } from "../../support/storage/store-blob.ts";
 
@@ -21,7 +21,7 @@ beforeEach(async () => {
     CASK_KEEP_FREE: "1MiB",
     CASK_HISTORY_GIVES_WAY: "true",
   });
-  await untilComplete(nodes);
+  await untilFormed(nodes);
 });
 
 afterEach(async () => {

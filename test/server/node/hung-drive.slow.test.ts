@@ -1,3 +1,7 @@
+/**
+ * The shipped timeout of a drive must end before the status stops waiting for its test write.
+ * @real-timeouts
+ */
 import type { StatusOfAll } from "../../../src/api/schemas/status.ts";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { FileStore } from "../../../src/dht/storage/disk/file-store.ts";
