@@ -5,7 +5,7 @@ import { collection, isCorrupt } from "../metadata/collection.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 
 /** Both are ids of seals. `root` is empty unless the secret is generated. No backup has this record. */
-const RECORD = collection("backups/secret", { secret: v.string(), root: v.string() });
+const BACKUP_SECRET = collection("backups/secret", { secret: v.string(), root: v.string() });
 
 export interface OwnSecrets {
   /** The cluster secret, and during a rotation the other one. A lone plain node may have none. */
@@ -50,26 +50,26 @@ export class BackupSecret {
 
   /** Whether the backup has run with another secret, or the record is damaged. */
   differs(): boolean {
-    const record = this.metastore.records.get(RECORD);
+    const record = this.metastore.records.get(BACKUP_SECRET);
     if (record.state !== "present") return isCorrupt(record);
     return ![this.own, ...this.earlier].some((own) => this.continues(record.value, own));
   }
 
   /** Whether the backup has not recorded any secret yet. */
   isMissing(): boolean {
-    return this.own.secrets.length > 0 && this.metastore.records.get(RECORD).state === "absent";
+    return this.own.secrets.length > 0 && this.metastore.records.get(BACKUP_SECRET).state === "absent";
   }
 
   /** Whether the record must follow a rotation or a reload. */
   needsUpdate(): boolean {
-    if (this.hasBeenCurrent || this.metastore.records.get(RECORD).state !== "present") return false;
+    if (this.hasBeenCurrent || this.metastore.records.get(BACKUP_SECRET).state !== "present") return false;
     this.hasBeenCurrent = !this.isOutdated();
     return !this.hasBeenCurrent && !this.differs();
   }
 
   /** Whether there is a record, and `record` would change it. */
   isOutdated(): boolean {
-    const record = this.metastore.records.get(RECORD);
+    const record = this.metastore.records.get(BACKUP_SECRET);
     if (record.state !== "present") return isCorrupt(record);
     const { secret, root } = this.valueOf(this.own);
     return record.value.secret !== secret || record.value.root !== root;
@@ -77,8 +77,8 @@ export class BackupSecret {
 
   async record(): Promise<void> {
     const { own, metastore } = this;
-    if (own.secrets.length === 0) await metastore.records.delete(RECORD, "");
-    else await metastore.records.put(RECORD, "", this.valueOf(own));
+    if (own.secrets.length === 0) await metastore.records.delete(BACKUP_SECRET, "");
+    else await metastore.records.put(BACKUP_SECRET, "", this.valueOf(own));
     this.hasBeenCurrent = own === this.own;
   }
 

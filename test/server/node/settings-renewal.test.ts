@@ -3,7 +3,7 @@ import { settingsRenewal } from "../../../src/server/node/renewal.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
 const configOf = (more: object) => loadConfig({ CASK_CLUSTER_SECRET: "the first secret", ...more }).config;
-const ALL = "members secrets access stored seals wake sessions viewers";
+const ALL = "members secrets access stored seals hold wake sessions viewers";
 
 test.each([
   ["true", { CASK_CLUSTER_SECRET: "the second secret" }, ALL, "reloaded the secrets"],
@@ -24,6 +24,7 @@ test.each([
         targets: { renew: jest.fn() },
         rates: { renew: jest.fn() },
         members: { renewSecrets: note("members") },
+        backupHold: { secret: { renew: note("hold") } },
         guards: {
           secrets: { renew: note("secrets") },
           access: { renew: note("access") },

@@ -229,7 +229,7 @@ export const RECORD_KINDS: readonly RecordKind[] = [...ACCESS_KINDS, ...BUCKET_K
 const NOT_MEASURED: readonly { readonly why: string; readonly names: readonly string[] }[] = [
   {
     why: "A cluster has one, or one for each master key.",
-    names: ["LAST_PURGE", "LAST_PLACE_PURGE", "LAST", "FIRST_RESTORE", "ORIGIN", "FLAGS", "HOLD"],
+    names: ["LAST_PURGE", "LAST_PLACE_PURGE", "LAST", "FIRST_RESTORE", "ORIGIN", "FLAGS", "HOLD", "BACKUP_SECRET"],
   },
   {
     why: "There is one for each backup target, or each queue that has sent events.",
