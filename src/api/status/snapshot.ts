@@ -39,7 +39,7 @@ export interface HealthFacts {
   readonly nodes: readonly ShownNode[];
   /** The cluster's capacity. It is missing until this node has all metadata. */
   readonly space?: ClusterSpace | undefined;
-  /** The nodes whose test write was still running after `measureConclusively` had waited for it in vain. */
+  /** The nodes whose test write was still running when `measureConclusively` stopped waiting. */
   readonly untestedDrives?: readonly string[];
 }
 

@@ -28,7 +28,7 @@ const LATER =
   'Each node finishes while it runs, but one of version 0.10 only after its upgrade. "cask status" shows what remains';
 
 const UNFINISHED_UPLOAD =
-  "NOT erased, because not finished: the parts of a multipart upload. Complete or abort it with an S3 client, and purge again";
+  "NOT erased: the parts of an unfinished multipart upload. Complete or abort it with an S3 client, and purge again";
 
 type Unerased = NonNullable<NodeStatus["unerased"]>[number];
 

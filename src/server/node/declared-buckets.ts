@@ -169,7 +169,7 @@ export class DeclaredBuckets {
     return folders.filter((folder) => !includes(config.CASK_PUBLIC_FOLDERS, folder));
   }
 
-  /** It reads the record anew, because each folder that this node has just opened must be in it. */
+  /** Reads the record again, because it must list each folder that this node has just opened. */
   private async rememberFolders(bucket: string): Promise<void> {
     const { config, metastore, replicator, log } = this.options;
     const { records } = metastore;

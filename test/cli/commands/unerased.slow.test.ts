@@ -59,7 +59,9 @@ test("the parts of an unfinished multipart upload, but only of one in the place"
   const { UploadId } = await s3.createMultipartUpload(object);
   await s3.uploadPart({ ...object, UploadId, PartNumber: 1, Body: "a secret" });
   for (const place of ["docs/keys/env", "docs/keys/", "docs"]) {
-    expect(await nodes.run(`purge ${place} --yes`)).toMatch(/NOT erased, because not finished.*exit 1$/s);
+    expect(await nodes.run(`purge ${place} --yes`)).toMatch(
+      /NOT erased: the parts of an unfinished multipart upload.*exit 1$/s,
+    );
   }
   expect(await nodes.run("purge docs/keys/en --yes")).not.toContain("exit 1");
   await s3.abortMultipartUpload({ ...object, UploadId });

@@ -79,7 +79,7 @@ test("a folder that leaves the setting is taken out of statements that a client 
   }
 });
 
-test("a node that has kept the former setting does not reopen a folder, unlike one that gets it anew", async () => {
+test("a closed folder is reopened by a node that has run without it, but not by an outdated one", async () => {
   const first = await folders.make();
   const second = await folders.make();
   const open = { CASK_PUBLIC_FOLDERS: "site/img" };
