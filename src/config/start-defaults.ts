@@ -5,7 +5,7 @@
  */
 export const START_DEFAULTS = {
   /** `startNode()`, in tests of applications. */
-  embedded: { CASK_BACKEND: "memory", CASK_HOST: "127.0.0.1", CASK_PORT: "0" },
+  embedded: { CASK_BACKEND: "memory", CASK_HOST: "127.0.0.1", CASK_PORT: "0", CASK_GOSSIP_PORT: "0" },
   /** `cask start` without CASK_BASE_URL. */
   localOnly: { CASK_HOST: "127.0.0.1", CASK_GOSSIP_PROFILE: "local" },
   /** `cask start` with several nodes, or with neighbors. */

@@ -29,7 +29,7 @@ export interface StartOptions {
 
 /**
  * Starts a node in this process, for tests of applications. Without settings it keeps everything in
- * memory and listens at a free port of the loopback interface.
+ * memory and listens at free ports of the loopback interface.
  */
 export async function startNode(
   given: StartSettings | Readonly<Record<string, string>> = {},

@@ -35,7 +35,7 @@ const SENDERS: Record<string, { headers: Record<string, string>; needs: readonly
 let node: StartedNode;
 let open: StartedNode;
 beforeAll(async () => {
-  const more = { CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" };
+  const more = { CASK_CLUSTER_SECRET: SECRET };
   node = await startNode({ ...more, CASK_ACCESS_KEYS: KEYS.join() });
   open = await startNode({ ...more, CASK_ACCESS_KEYS: "anonymous::write,boss:secret-of-boss:admin" });
 });

@@ -18,7 +18,7 @@ const FORM = { "content-type": "application/x-www-form-urlencoded" };
 
 let node: StartedNode;
 beforeAll(async () => {
-  node = await startNode({ CASK_ACCESS_KEYS: KEYS, CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
+  node = await startNode({ CASK_ACCESS_KEYS: KEYS, CASK_CLUSTER_SECRET: SECRET });
 });
 test("the placement of blobs is shown to readers only, and changed by administrators", async () => {
   const ask = (method: string) => fetch(`${node.url}/placement/`, { method });

@@ -36,7 +36,6 @@ const PAGE = { accept: "text/html" };
 beforeAll(async () => {
   node = await startNode({
     CASK_CLUSTER_SECRET: "a-cluster-secret",
-    CASK_GOSSIP_PORT: "0",
     CASK_ACCESS_KEYS: "boss:secret-of-boss:admin",
     buckets: ["docs", "other"],
   });

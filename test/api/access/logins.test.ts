@@ -13,7 +13,6 @@ beforeAll(async () => {
   node = await startNode({
     CASK_ACCESS_KEYS,
     CASK_CLUSTER_SECRET: "a-cluster-secret",
-    CASK_GOSSIP_PORT: "0",
     buckets: ["docs"],
   });
   other = await startNode({ CASK_ACCESS_KEYS }, { clock });

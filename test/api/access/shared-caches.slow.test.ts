@@ -35,7 +35,6 @@ function behindNginx(anonymousKey: readonly string[]) {
     node = await startNode({
       CASK_ACCESS_KEYS: [`${BOSS.name}:${BOSS.secret}:admin`, ...anonymousKey].join(),
       CASK_CLUSTER_SECRET: CLUSTER_SECRET,
-      CASK_GOSSIP_PORT: "0",
       CASK_COCKATIEL_PORT: String(cockatielPort),
       buckets: ["docs"],
     });

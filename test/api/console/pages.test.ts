@@ -8,7 +8,7 @@ import { streamOf, stub } from "../../support/fakes/stub.ts";
 let node: StartedNode;
 beforeAll(async () => {
   const clock = new ManualClock(); // on a busy machine, gossip would find itself slow
-  node = await startNode({ CASK_CLUSTER_SECRET: "a secret for tests", CASK_GOSSIP_PORT: "0" }, { clock });
+  node = await startNode({ CASK_CLUSTER_SECRET: "a secret for tests" }, { clock });
 });
 afterAll(() => node.stop());
 

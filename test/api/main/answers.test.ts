@@ -24,7 +24,6 @@ beforeAll(async () => {
   const settings = {
     CASK_UUID: "node0",
     CASK_CLUSTER_SECRET: SECRET,
-    CASK_GOSSIP_PORT: "0",
     CASK_ALLOWED_HOSTS: "app.example",
   };
   node = await startNode({ ...settings, buckets: ["docs", "list"] }, { clock, log });

@@ -20,7 +20,7 @@ type Texts = Record<string, string>;
 let node: StartedNode;
 beforeAll(async () => {
   const secrets = { CASK_ACCESS_KEYS: "boss:secret-of-boss:admin", CASK_CLUSTER_SECRET: "a-cluster-secret" };
-  node = await startNode({ ...secrets, CASK_GOSSIP_PORT: "0", CASK_S3_API_PORT: "0", CASK_ENCRYPTED_DISKS: "true" });
+  node = await startNode({ ...secrets, CASK_S3_API_PORT: "0", CASK_ENCRYPTED_DISKS: "true" });
 });
 afterAll(() => node.stop());
 

@@ -8,7 +8,6 @@ afterAll(() => Promise.all(started.map((node) => node.stop())));
 async function start(settings: Record<string, string>): Promise<StartedNode> {
   const node = await startNode({
     CASK_CLUSTER_SECRET: SECRET,
-    CASK_GOSSIP_PORT: "0",
     CASK_KEEP_FREE: "1MiB",
     ...settings,
   });

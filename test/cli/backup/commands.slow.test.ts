@@ -24,7 +24,6 @@ async function startEmptyNode(): Promise<void> {
   node = await startNode({
     CASK_CLUSTER_SECRET: SECRET,
     CASK_ACCESS_KEYS: `app:${TOKEN}:write`,
-    CASK_GOSSIP_PORT: "0",
   });
   service = new Cask({ nodes: node.url, token: TOKEN });
 }

@@ -25,7 +25,7 @@ test("a backup that version 0.2 made is listed, and restored whole", async () =>
   await cp("test/fixtures/backup-0.2", target.name, { recursive: true });
   expect(await listBackup(target)).toMatchObject([{ files: 4, bytes: 26, blobs: 1 }]);
   const secrets = { CASK_CLUSTER_SECRET: "not-a-secret-change-me", CASK_ACCESS_KEYS: "boss:secret-of-boss:admin" };
-  const node = await startNode({ ...secrets, CASK_GOSSIP_PORT: "0" });
+  const node = await startNode({ ...secrets });
   try {
     const cask = new Cask({ nodes: node.url, token: "secret-of-boss" });
     const options = { cask, target, bytesPerSecond: 1e9, onProblem: jest.fn() };

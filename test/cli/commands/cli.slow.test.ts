@@ -12,7 +12,7 @@ const folders = new TemporaryFolders();
 let node: StartedNode;
 let folder: string;
 beforeAll(async () => {
-  node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
+  node = await startNode({ CASK_CLUSTER_SECRET: SECRET });
   folder = await folders.make();
   await writeFile(join(folder, "a.txt"), "hello");
   await writeFile(join(folder, "b.txt"), "world!");

@@ -26,7 +26,6 @@ let node: StartedNode;
 beforeAll(async () => {
   node = await startNode({
     CASK_CLUSTER_SECRET: "a secret for tests",
-    CASK_GOSSIP_PORT: "0",
     CASK_ACCESS_KEYS: "boss:secret-of-boss:admin",
   });
 });

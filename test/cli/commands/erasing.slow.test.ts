@@ -17,7 +17,6 @@ let target: string;
 async function startCluster(): Promise<void> {
   const node = await startNode({
     CASK_CLUSTER_SECRET: "a secret for tests",
-    CASK_GOSSIP_PORT: "0",
     CASK_ACCESS_KEYS: "boss:secret-of-boss:admin",
   });
   nodes.push(node);

@@ -15,7 +15,6 @@ beforeAll(async () => {
   node = await startNode({
     CASK_MAX_UPLOAD_SIZE: "100000",
     CASK_CLUSTER_SECRET: SECRET,
-    CASK_GOSSIP_PORT: "0",
     CASK_S3_API_PORT: "0",
   });
 });

@@ -10,7 +10,6 @@ import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const SECRET = "-se:cr@t/%41";
 const SETTINGS = {
-  CASK_GOSSIP_PORT: "0",
   CASK_CLUSTER_SECRET: "secret-of-the-cluster",
   CASK_ADMIN_KEY: `root:${SECRET}`,
   CASK_WEBHOOKS: "hook=http://127.0.0.1:1/",

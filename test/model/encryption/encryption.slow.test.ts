@@ -170,7 +170,7 @@ test("conditions use the ETag of the plaintext, also while equal bytes replace t
 test("a key that only adds may repeat an upload, but a plain object does not count as an encrypted one", async () => {
   await startWithoutKey();
   await s3.putObject({ ...at("plain"), Body });
-  await start(OLD, { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" });
+  await start(OLD, { CASK_CLUSTER_SECRET: "a-cluster-secret" });
   await http(
     "POST",
     "/keys/",

@@ -330,7 +330,7 @@ test("the status says when the last backup is overdue, and a failed one does not
 });
 
 test("restores access keys only on request, and only with their cluster secret", async () => {
-  const withSecret = (secret: string) => newNode({ CASK_CLUSTER_SECRET: secret, CASK_GOSSIP_PORT: "0" });
+  const withSecret = (secret: string) => newNode({ CASK_CLUSTER_SECRET: secret });
   const old = await withSecret("the first secret");
   const same = await withSecret("the first secret");
   const other = await withSecret("another secret");
@@ -350,7 +350,7 @@ test("restores access keys only on request, and only with their cluster secret",
 });
 
 test("a restore with a wrong secret names that, and a rollback of access then removes nothing", async () => {
-  const withSecret = (secret: string) => newNode({ CASK_CLUSTER_SECRET: secret, CASK_GOSSIP_PORT: "0" });
+  const withSecret = (secret: string) => newNode({ CASK_CLUSTER_SECRET: secret });
   const old = await withSecret("the first secret");
   const other = await withSecret("another secret");
   await sendJson(old, "POST", "/policies/", { name: "readers", policy: policy(allow("GetObject", "docs/*")) });
@@ -370,7 +370,7 @@ test("a restore with a wrong secret names that, and a rollback of access then re
 });
 
 test("with OIDC, an older state brings no policy while the cluster lacks one that was tightened later", async () => {
-  const settings = { CASK_CLUSTER_SECRET: "the first secret", CASK_GOSSIP_PORT: "0" };
+  const settings = { CASK_CLUSTER_SECRET: "the first secret" };
   const old = await newNode(settings);
   const put = (name: string, statement: object) =>
     sendJson(old, "POST", "/policies/", { name, policy: policy(statement) });

@@ -23,7 +23,6 @@ async function start(uuid: string, folder: string, neighbor = "", givenPort?: nu
     CASK_KEEP_FREE: "0",
     CASK_PORT: String(port),
     CASK_BASE_URL: `http://127.0.0.1:${port}`,
-    CASK_GOSSIP_PORT: "0",
     CASK_GOSSIP_PROFILE: "local",
     CASK_CLUSTER_SECRET: SECRET,
     CASK_NEIGHBORS: neighbor,

@@ -17,7 +17,6 @@ test("a node whose disk has lost blobs says so, also after the next start", asyn
     CASK_STATE_DIR: root,
     CASK_KEEP_FREE: "1MiB",
     CASK_CLUSTER_SECRET: "a secret for tests",
-    CASK_GOSSIP_PORT: "0",
     CASK_PORT: String(port),
     CASK_BASE_URL: `http://127.0.0.1:${port}`,
     CASK_NEIGHBORS: `http://127.0.0.1:${other}`,

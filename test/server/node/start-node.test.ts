@@ -40,7 +40,6 @@ it("does not call a blob absent before it has met its neighbors", async () => {
     CASK_PORT: String(own),
     CASK_BASE_URL: `http://127.0.0.1:${own}`,
     CASK_CLUSTER_SECRET: "a-cluster-secret",
-    CASK_GOSSIP_PORT: "0",
   });
   for (const path of [`/file/${ABSENT}/`, `/file/${ABSENT}/copies/`]) {
     const response = await fetch(node.url + path);
@@ -59,7 +58,7 @@ it("has the given buckets in its S3 API, and refuses a name that no bucket can h
 });
 
 describe("the life of a node", () => {
-  const MEMBER = { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" };
+  const MEMBER = { CASK_CLUSTER_SECRET: "a-cluster-secret" };
   afterEach(() => jest.restoreAllMocks());
 
   it("is logged, and its temporary folder ends with it", async () => {
@@ -133,7 +132,7 @@ it("a node measures its space, announces itself and looks for placement tables i
     jest.spyOn(Coordinator.prototype, "step"),
   ];
   const log = spyLog();
-  const node = await startNode({ CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" }, { log });
+  const node = await startNode({ CASK_CLUSTER_SECRET: "a-cluster-secret" }, { log });
   await new Promise(setImmediate);
   await node.stop();
   expect(steps.map(({ mock }) => mock.calls[0])).toEqual([[], [], [expect.any(AbortSignal)]]);

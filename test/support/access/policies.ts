@@ -35,7 +35,7 @@ export type PolicyNode = Awaited<ReturnType<typeof startPolicyNode>>;
 /** A node with the admin key BOSS and the bucket docs. Requests are written as "GET /path". */
 export async function startPolicyNode(more: Record<`CASK_${string}`, string> = {}) {
   const keys = { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_ACCESS_KEYS: "boss:secret-of-boss:admin" };
-  const node = await startNode({ ...keys, CASK_GOSSIP_PORT: "0", buckets: ["docs"], ...more });
+  const node = await startNode({ ...keys, buckets: ["docs"], ...more });
   const toSend = (request: string, body: string | Buffer, headers: object, who?: Who | null) => {
     const [method = "", path = ""] = request.split(" ");
     return { method, path, body, headers: { ...headers, ...(who?.token && { "x-amz-security-token": who.token }) } };

@@ -56,7 +56,7 @@ async function hold(url: RegExp) {
 export function useConsole(): void {
   beforeAll(async () => {
     const CASK_ACCESS_KEYS = "boss:secret-of-boss:admin,reader:secret-of-reader:read";
-    const secret = { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" };
+    const secret = { CASK_CLUSTER_SECRET: "a-cluster-secret" };
     node = await startNode({
       ...secret,
       CASK_ACCESS_KEYS,

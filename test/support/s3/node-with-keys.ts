@@ -21,7 +21,7 @@ export function nodeWithKeys(settings: Readonly<Record<string, string>> = {}, mo
   let count = 0;
   beforeAll(async () => {
     const CASK_ACCESS_KEYS = ["boss:secret-of-boss:admin", ...moreKeys].join();
-    const ports = { CASK_GOSSIP_PORT: "0", CASK_S3_API_PORT: "0" };
+    const ports = { CASK_S3_API_PORT: "0" };
     node = await startNode({ CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_ACCESS_KEYS, ...ports, ...settings });
   });
   afterAll(() => node.stop());

@@ -39,7 +39,7 @@ let node: StartedNode;
 let clock: FastClock;
 beforeEach(async () => {
   clock = new FastClock();
-  node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" }, { clock });
+  node = await startNode({ CASK_CLUSTER_SECRET: SECRET }, { clock });
 });
 afterEach(() => node.stop());
 

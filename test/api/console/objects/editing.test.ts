@@ -9,7 +9,7 @@ const PLACES = { reader: "docs:read", adder: "docs:add", part: "docs/in/", owner
 
 let node: StartedNode;
 beforeAll(async () => {
-  const secret = { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" };
+  const secret = { CASK_CLUSTER_SECRET: "a-cluster-secret" };
   node = await startNode({ ...secret, CASK_ACCESS_KEYS: "boss:secret-of-boss:admin", buckets: ["docs", "rules"] });
   for (const [name, buckets] of Object.entries(PLACES)) {
     await ask("POST /keys/", JSON.stringify({ name, buckets, right: "write", key_secret: `secret-of-${name}` }));

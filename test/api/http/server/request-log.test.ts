@@ -58,7 +58,6 @@ test("says why clients get 503, without their paths, so that the log counts equa
   const [port] = (await freePorts(1)) as [number]; // nobody listens there
   const settings = {
     CASK_BASE_URL: "http://127.0.0.1:1",
-    CASK_GOSSIP_PORT: "0",
     CASK_NEIGHBORS: `http://127.0.0.1:${port}`,
     CASK_CLUSTER_SECRET: "a secret for tests",
   };

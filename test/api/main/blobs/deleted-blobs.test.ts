@@ -10,7 +10,7 @@ import { RawClient } from "../../../support/processes/raw-client.ts";
 
 const SECRET = "a-cluster-secret";
 const RANGE = "range: bytes=0-3\r\n";
-const SETTINGS = { CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" };
+const SETTINGS = { CASK_CLUSTER_SECRET: SECRET };
 
 let node: StartedNode;
 beforeAll(async () => {

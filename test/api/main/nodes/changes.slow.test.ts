@@ -20,7 +20,7 @@ afterEach(() => jest.restoreAllMocks());
 const FILES = 1_500;
 
 it("disconnects a node that stops reading the list of changed files", async () => {
-  const env = { CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0", CASK_WRITE_TIMEOUT: "0.5" };
+  const env = { CASK_CLUSTER_SECRET: SECRET, CASK_WRITE_TIMEOUT: "0.5" };
   const node = await startNode(env);
   const headers = { "x-cask-meta-filler": "x".repeat(8_000) };
   for (let i = 0; i < FILES; i += 50) {
@@ -57,7 +57,7 @@ it.each([
 ])(
   "a node whose lacksNames is %s gets pauses of %j ms after parts that took 0, 7 and 500 ms",
   async (lacksNames, pauses) => {
-    const node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
+    const node = await startNode({ CASK_CLUSTER_SECRET: SECRET });
     let nowMs = Math.ceil(new SystemClock().nowMs());
     const now = jest.spyOn(SystemClock.prototype, "nowMs").mockImplementation(() => nowMs);
     function* parts() {

@@ -9,7 +9,7 @@ const SECRET = "a secret for tests";
 let node: StartedNode;
 let key = "";
 beforeAll(async () => {
-  node = await startNode({ CASK_S3_API_PORT: "0", CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
+  node = await startNode({ CASK_S3_API_PORT: "0", CASK_CLUSTER_SECRET: SECRET });
   await sendRaw(node.s3Url, { method: "PUT", path: "/docs" });
   await sendRaw(node.s3Url, { method: "PUT", path: "/empty" });
   for (const name of ["a", "gone"]) await sendRaw(node.s3Url, { method: "PUT", path: `/docs/${name}`, body: name });

@@ -7,7 +7,7 @@ import { sendSigned } from "../../../support/s3/signed-request.ts";
 
 const BOSS = "secret-of-boss";
 const PAGE = { accept: "text/html" };
-const SECRET = { CASK_CLUSTER_SECRET: "a-cluster-secret", CASK_GOSSIP_PORT: "0" };
+const SECRET = { CASK_CLUSTER_SECRET: "a-cluster-secret" };
 let node: StartedNode;
 beforeAll(async () => {
   node = await startNode({ ...SECRET, CASK_ACCESS_KEYS: `boss:${BOSS}:admin`, CASK_S3_API_PORT: "0" });

@@ -11,7 +11,7 @@ import { type StartedNode, startNode } from "../../../../src/server/node/start-n
 const SECRET = "the secret of this test";
 let node: StartedNode;
 beforeAll(async () => {
-  node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
+  node = await startNode({ CASK_CLUSTER_SECRET: SECRET });
 });
 afterAll(() => node.stop());
 

@@ -48,10 +48,7 @@ async function send(request: string, body: object | string | null = null, more =
 }
 
 beforeAll(async () => {
-  node = await startNode(
-    { CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0", CASK_ACCESS_KEYS: "boss:secret-of-boss:admin" },
-    { log },
-  );
+  node = await startNode({ CASK_CLUSTER_SECRET: SECRET, CASK_ACCESS_KEYS: "boss:secret-of-boss:admin" }, { log });
   await send(`PUT /file/${KEY}/`, "a blob");
   await send("PUT /files/docs/a", "a file");
 });

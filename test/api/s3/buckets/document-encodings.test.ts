@@ -17,7 +17,6 @@ beforeAll(async () => {
     buckets: ["docs"],
     CASK_ACCESS_KEYS: `${ROOT.name}:${ROOT.secret}:admin`,
     CASK_CLUSTER_SECRET: "secret-of-the-cluster",
-    CASK_GOSSIP_PORT: "0",
   });
 });
 afterAll(() => node.stop());

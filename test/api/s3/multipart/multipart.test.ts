@@ -35,7 +35,6 @@ beforeAll(async () => {
   node = await startNode({
     CASK_S3_API_PORT: "0",
     CASK_CLUSTER_SECRET: SECRET,
-    CASK_GOSSIP_PORT: "0",
     CASK_MAX_UPLOAD_SIZE: "6MB",
     CASK_BACKEND: "disk", // so that requests can overtake each other
     CASK_DISK_BACKEND_ROOT: await folders.make(),

@@ -25,7 +25,7 @@ afterEach(async () => {
 
 async function start(): Promise<void> {
   const disk = { CASK_BACKEND: "disk", CASK_DISK_BACKEND_ROOT: root, CASK_STATE_DIR: root, CASK_KEEP_FREE: "1MiB" };
-  node = await startNode({ ...disk, CASK_S3_API_PORT: "0", CASK_CLUSTER_SECRET: SECRET, CASK_GOSSIP_PORT: "0" });
+  node = await startNode({ ...disk, CASK_S3_API_PORT: "0", CASK_CLUSTER_SECRET: SECRET });
 }
 
 async function s3(method: string, path: string, body: string | null = null, headers = {}) {
