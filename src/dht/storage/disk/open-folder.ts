@@ -60,14 +60,15 @@ async function makeRoot(files: FileSystem, layout: Layout): Promise<void> {
   }
 }
 
-/** Returns how many were missing. Syncs all: a killed process may have left names not durable. */
+/** Returns how many were missing. Syncs the others, in which a killed process may have left names that are not durable. */
 async function makeFolders(files: FileSystem, layout: Layout): Promise<number> {
   for (const folder of [layout.stage, layout.quarantine, layout.blobs]) await makeFolder(files, folder);
   const present = new Set(await files.readdir(layout.blobs));
   const folders = folderNames().map((name) => join(layout.blobs, name));
   const missing = folders.filter((folder) => !present.has(basename(folder)));
+  const existing = folders.filter((folder) => present.has(basename(folder)));
   await Promise.all(missing.map((folder) => makeFolder(files, folder)));
-  await Promise.all(folders.map((folder) => syncFolder(files, folder)));
+  await Promise.all(existing.map((folder) => syncFolder(files, folder)));
   await syncFolder(files, layout.blobs);
   await syncFolder(files, layout.quarantine);
   await syncFolder(files, layout.root);
