@@ -1,4 +1,4 @@
-import type { Clock } from "../../core/async/clock.ts";
+import { type Clock, withGrace } from "../../core/async/clock.ts";
 import { failureDomainOf } from "../placement/failure-domains.ts";
 import type { ViewNode } from "./cluster-view.ts";
 
@@ -81,7 +81,8 @@ export class SlowPeers {
     if (lags) verdict.lapsesMs = nowMs + SLOW_REMEMBERED_MS;
     verdict.streakCount = lags === verdict.isSlow ? 0 : verdict.streakCount + 1;
     if (verdict.streakCount === 1) verdict.streakBegunMs = nowMs - tookMs;
-    if (verdict.streakCount < STREAK_COUNT || (lags && nowMs < verdict.streakBegunMs + LAGGING_MIN_MS)) return;
+    const mayBeHiccup = lags && nowMs < verdict.streakBegunMs + withGrace(this.clock, LAGGING_MIN_MS);
+    if (verdict.streakCount < STREAK_COUNT || mayBeHiccup) return;
     verdict.isSlow = lags;
     verdict.streakCount = 0;
   }

@@ -359,6 +359,7 @@ function withParts(options: GossipOptions) {
     profile,
     random,
     nowMs: clock.nowMs(),
+    graceMs: clock.graceMs,
     packetBytes: GOSSIP_PACKET_BYTES - packetOverheadBytes(encryption.keyring, 2),
   });
   return { ...options, encryption, profile, swim };

@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 import { connect } from "node:net";
 import { text as textOf } from "node:stream/consumers";
-import { SystemClock } from "../../../src/core/async/clock.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { stub } from "../../support/fakes/stub.ts";
@@ -13,15 +12,8 @@ const send = (method: string, path: string, more: Partial<ToSend> = {}) =>
   sendRaw(node.s3Url, { method, path, ...more });
 const text = async (path: string) => (await send("GET", path)).body;
 
-/** A node discards the rest of a refused upload for two seconds. On a busy machine, a client can need longer to send it. */
-class PatientClock extends SystemClock {
-  override timer(ms: number, then: () => void): () => void {
-    return super.timer(30 * ms, then);
-  }
-}
-
 beforeAll(async () => {
-  node = await startNode({ CASK_S3_API_PORT: "0" }, { clock: new PatientClock() });
+  node = await startNode({ CASK_S3_API_PORT: "0" });
   await send("PUT", "/docs");
 });
 afterAll(() => node.stop());

@@ -45,6 +45,24 @@ test("a ping contains the name of the sender and the address for the ack", () =>
   expect([...(first?.message.type === "ping" ? (first.message.sourceAddr ?? []) : [])]).toEqual([10, 0, 0, 1]);
 });
 
+test.each([
+  { outcome: "stays silent", lastsMs: 4_000 },
+  { outcome: "refuses connections", lastsMs: 1_000 },
+])("with a grace of 3 s, a member that $outcome is suspected after $lastsMs ms", ({ outcome, lastsMs }) => {
+  const swim = acquainted(["b"], { graceMs: 3_000 });
+  const all: (Effect & { atMs: number })[] = [];
+  let nowMs = 0;
+  while (swim.member("b")?.state !== "suspect") {
+    nowMs = swim.nextDueMs();
+    const effects = runTo(swim, nowMs);
+    all.push(...effects);
+    const streamPing = effects.find((effect) => effect.do === "streamPing");
+    if (streamPing && outcome === "refuses connections") swim.streamPinged(streamPing.seqNo, "refused", nowMs);
+  }
+  const begunMs = all.find((effect) => pings([effect]).length > 0)?.atMs ?? 0;
+  expect(nowMs - begunMs).toBeCloseTo(lastsMs);
+});
+
 describe("a probe without an ack", () => {
   const silent = () => {
     const swim = acquainted();

@@ -4,7 +4,7 @@ import { createServer as createTlsServer, Server as TlsServer } from "node:https
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { SecureContext } from "node:tls";
-import type { Clock } from "../../../core/async/clock.ts";
+import { type Clock, withGrace } from "../../../core/async/clock.ts";
 import { CaskError } from "../../../core/errors.ts";
 import { CONNECTIONS_MAX_COUNT, STOP_TIMEOUT_MS } from "../../../core/limits.ts";
 import type { Logger } from "../../../core/log.ts";
@@ -195,7 +195,8 @@ export class HttpServer {
     const status = STATUS_OF_PARSER_ERROR[error.code ?? ""] ?? "400 Bad Request";
     socket.end(`HTTP/1.1 ${status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`);
     socket.resume();
-    const cancel = this.options.clock.timer(LINGER_MS, () => socket.destroy());
+    const { clock } = this.options;
+    const cancel = clock.timer(withGrace(clock, LINGER_MS), () => socket.destroy());
     socket.once("close", cancel).on("error", () => socket.destroy());
   }
 

@@ -1,6 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { setImmediate as turn } from "node:timers/promises";
-import type { Clock } from "../../../core/async/clock.ts";
+import { type Clock, withGrace } from "../../../core/async/clock.ts";
 import { CaskError, type ErrorCode } from "../../../core/errors.ts";
 import type { Logger } from "../../../core/log.ts";
 import { PATH } from "../../../dht/peer/protocol.ts";
@@ -113,7 +113,7 @@ export function closeAfter(req: IncomingMessage, res: ServerResponse, clock: Clo
   socket.destroySoon = () => void socket.end();
   res.once("finish", () => {
     req.resume();
-    const cancel = clock.timer(LINGER_MS, () => socket.destroy());
+    const cancel = clock.timer(withGrace(clock, LINGER_MS), () => socket.destroy());
     socket.once("close", cancel);
   });
 }

@@ -22,6 +22,8 @@ export interface SwimDependencies {
   readonly random: Random;
   /** When the node started. */
   readonly nowMs: number;
+  /** A probe waits this much longer for a member that may only be stalled. See `withGrace`. */
+  readonly graceMs: number;
   readonly members: Members;
   readonly queue: BroadcastQueue;
   readonly healthScore: HealthScore;

@@ -115,7 +115,11 @@ export class Prober {
   streamPinged(seqNo: number, outcome: StreamPingOutcome, nowMs: number): void {
     const probe = this.probes.get(seqNo);
     if (!probe || probe.streamAnswered || probe.isDecided) return;
-    if (outcome === "refused") probe.streamRefused = true;
+    if (outcome === "refused" && !probe.streamRefused) {
+      probe.streamRefused = true;
+      // The process has ended, so it needs no grace.
+      probe.endsMs -= this.options.graceMs;
+    }
     if (outcome !== "answered") return;
     probe.streamAnswered = true;
     probe.member.probeMs = nowMs - probe.beganMs;
@@ -134,7 +138,7 @@ export class Prober {
   }
 
   private begin(kind: ProbeKind, member: Member, nowMs: number): Probe {
-    const { profile, nextSeqNo } = this.options;
+    const { profile, graceMs, nextSeqNo } = this.options;
     const lastsMs = kind === "udpCheck" ? 2 * profile.probeTimeoutMs : this.scaledIntervalMs();
     const probe: Probe = {
       kind,
@@ -143,7 +147,7 @@ export class Prober {
       incarnation: member.shown.incarnation,
       beganMs: nowMs,
       indirectMs: nowMs + (kind === "udpCheck" ? profile.probeTimeoutMs / 2 : profile.probeTimeoutMs),
-      endsMs: nowMs + lastsMs,
+      endsMs: nowMs + lastsMs + graceMs,
       streamPinged: false,
       streamAnswered: false,
       streamRefused: false,

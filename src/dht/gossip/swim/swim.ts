@@ -36,6 +36,7 @@ export interface SwimOptions {
   /** Space for the parts of a packet, with a length prefix of two bytes each. */
   readonly packetBytes: number;
   readonly incarnation?: number;
+  readonly graceMs?: number | undefined;
 }
 
 interface Parts extends SwimDependencies {
@@ -62,7 +63,7 @@ export class Swim {
   private lingersUntilMs = Number.POSITIVE_INFINITY;
 
   constructor(options: SwimOptions) {
-    const { name, endpoint, meta, vsn, profile, random, nowMs, incarnation = 1 } = options;
+    const { name, endpoint, meta, vsn, profile, random, nowMs, incarnation = 1, graceMs = 0 } = options;
     const own = { name, endpoint, meta, vsn, incarnation, state: "alive", stateSinceMs: nowMs } as const;
     // A random start, so that acks for a former process do not match.
     this.seqNo = Math.floor(random.next() * 2 ** 32);
@@ -71,7 +72,7 @@ export class Swim {
     const healthScore = new HealthScore(profile.awarenessMaxMultiplier);
     const outbox = new Outbox({ queue, members, packetBytes: options.packetBytes });
     const asking = { source: () => this.source(), nextSeqNo: () => this.nextSeqNo() };
-    const shared = { profile, random, nowMs, members, queue, healthScore, outbox, ...asking };
+    const shared = { profile, random, nowMs, graceMs, members, queue, healthScore, outbox, ...asking };
     const tcpBroadcast = new TcpBroadcast(shared);
     const onChange = (atMs: number) => tcpBroadcast.heard(atMs);
     const onJoined = (member: Member, atMs: number) => {
