@@ -1,7 +1,6 @@
 #!/bin/sh
 # The steps of `npm test`, or with an argument those of `npm run test:slow`, `test:nightly`, `test:blobs` or `test:watch`.
 # A step that fails does not end the run, so that one run shows all failures.
-# Clusters of real processes come last, so that the other tests do not make them miss their timeouts.
 set -euf
 
 if [ ! -x node_modules/.bin/jest ]; then
@@ -30,8 +29,11 @@ jest_step() {
 }
 
 # The simulator makes many short-lived objects. With a large heap, V8 collects them less often.
-# The workers of Jest already use all cores, so more threads for collecting only cost time.
-heap='--min-semi-space-size=32 --max-semi-space-size=64 --initial-heap-size=512 --single-threaded-gc'
+heap='--min-semi-space-size=32 --max-semi-space-size=64 --initial-heap-size=512'
+# Otherwise, V8 would collect the whole heap after each 64 MiB of buffers.
+heap="$heap --external-memory-accounted-in-global-limit"
+# The workers of Jest already use all cores, so collecting in more threads or in small steps only costs time.
+heap="$heap --single-threaded-gc --no-incremental-marking"
 recycle=''
 
 # With such a heap, each worker grows to 1.2 GiB. On a small machine they collect early, and Jest replaces those that have grown.
@@ -64,10 +66,11 @@ fi
 slow_tests() {
   pattern=$1
   shift
+  set -- --testSequencer=./test/support/longest-first.ts "$@"
   jest_step slow node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers "$@" \
     --testPathIgnorePatterns=test/e2e -- "$pattern"
-  # Many of these wait for timers of real nodes.
-  jest_step slow jest --maxWorkers=3 --testSequencer=./test/support/spread-busy-files.ts "$@" -- "test/e2e/.*$pattern"
+  # These wait more, for timers of real nodes. Their workers keep a small heap, because each new process begins as a copy of one.
+  jest_step slow jest --maxWorkers=$((workers + 1)) "$@" -- "test/e2e/.*$pattern"
 }
 
 nightly='[.]nightly[.]slow[.]'
@@ -94,7 +97,5 @@ fi
 npm run --silent lint || failed lint
 tsc -p tsconfig.browser.json || failed types
 
-jest_step test node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers \
-  --testPathIgnorePatterns=test/e2e --testPathIgnorePatterns="$slow"
-jest_step test jest --testPathIgnorePatterns="$slow" -- test/e2e
+jest_step test node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers --testPathIgnorePatterns="$slow"
 exit $status

@@ -1,4 +1,7 @@
-import { resolve } from "node:path";
+import crypto from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import os from "node:os";
+import { join, resolve } from "node:path";
 import vm from "node:vm";
 import { TestEnvironment } from "jest-environment-node";
 
@@ -26,11 +29,20 @@ vm.compileFunction = (source, parameters = [], options = {}) => {
   return scripts.get(filename)?.script.runInContext(parsingContext);
 };
 
+// scrypt is slow on purpose, and most nodes in tests derive their keys from the same few secrets.
+const derivedKeys = new Map<string, Buffer>();
+const { scryptSync } = crypto;
+crypto.scryptSync = (...args) =>
+  Buffer.from(derivedKeys.getOrInsertComputed(JSON.stringify(args), () => scryptSync(...args)));
+
 /** Covers a process that is frozen for two seconds on a busy machine. */
 const GRACE_MS = 3_000;
 
 /** jest's environment for Node.js, with less work for the processor, and the grace of `processes/grace.ts`. */
 class Environment extends TestEnvironment {
+  /** Nodes keep notes on their drives in the home folder, so each test file gets its own. */
+  private readonly home = mkdtempSync(join(os.tmpdir(), "cask-home-"));
+
   constructor(...[config, context]: ConstructorParameters<typeof TestEnvironment>) {
     super(config, context);
     const hasRealTimeouts = "real-timeouts" in context.docblockPragmas;
@@ -40,6 +52,13 @@ class Environment extends TestEnvironment {
   override async setup(): Promise<void> {
     await super.setup();
     vm.runInContext(`const { ${CONSTANTS.join()} } = globalThis;`, this.context as vm.Context);
+    // HOME stays as it is, because tools such as Go and npm have their caches and settings there.
+    os.homedir = () => this.home;
+  }
+
+  override async teardown(): Promise<void> {
+    await super.teardown();
+    rmSync(this.home, { recursive: true, force: true });
   }
 }
 

@@ -6,7 +6,13 @@ import { join } from "node:path";
 import { connect } from "node:tls";
 import { Authority, type CertificateFiles } from "../../support/processes/certificates.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { type NodeProcess, type NodeSettings, ProcessCluster, until } from "../../support/processes/processes.ts";
+import {
+  INHERITED,
+  type NodeProcess,
+  type NodeSettings,
+  ProcessCluster,
+  until,
+} from "../../support/processes/processes.ts";
 import {
   ask,
   CASK,
@@ -127,7 +133,7 @@ testThePage(
         .replace("cask server", `exec ${CASK} server ${addresses}`)
         .replace("/etc/cask/certs", join(folder, `host${i}`))
         .replace("/mnt/data", "/proc/self/cwd/data");
-      const env = { PATH: process.env["PATH"], CASK_GOSSIP_PORT: gossipPort };
+      const env = { ...INHERITED, CASK_GOSSIP_PORT: gossipPort };
       const child = spawn("bash", ["-ec", commands], { cwd, env, stdio: "ignore" });
       return { child, ended: once(child, "exit") };
     });

@@ -36,7 +36,7 @@ withGo("beside a Go Cask node", () => {
     await until("the Go node has joined", async () =>
       (await ours.status()).members.some(({ state }) => state === "alive"),
     );
-  }, 30_000);
+  });
   afterAll(async () => {
     await gossip.kill();
     await cluster.stop();
@@ -86,7 +86,7 @@ withGo("beside a Go Cask node", () => {
       await ours.json<{ repair: { trim: { deleted: number; blockedBecause: string | null } } }>("/status/")
     ).repair;
     expect(trim).toMatchObject({ deleted: 0, blockedBecause: null });
-  }, 40_000);
+  });
 
   test("a drain is refused, because a Go node cannot vouch for its replicas", async () => {
     const drain = await fetch(`${ours.url}/drain/`, { method: "POST", body: new URLSearchParams({ secret: SECRET }) });

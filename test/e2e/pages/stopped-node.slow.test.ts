@@ -4,7 +4,7 @@ import { readFileSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Browser } from "playwright-core";
 import { CHROMIUM, launchBrowser, openPage } from "../../support/processes/browser.ts";
-import { until } from "../../support/processes/processes.ts";
+import { INHERITED, until } from "../../support/processes/processes.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 if (!CHROMIUM) console.warn("skipped the test of the README in a browser: chromium is not installed");
@@ -23,7 +23,7 @@ afterAll(async () => {
 
 /** Runs a command as in a terminal of its own, and returns a function that gives its output so far. */
 function runInTerminal(command: string, cwd: string): () => string {
-  const shell = spawn("sh", ["-c", command], { cwd, env: { PATH: process.env["PATH"] }, detached: true });
+  const shell = spawn("sh", ["-c", command], { cwd, env: INHERITED, detached: true });
   shells.push(shell);
   let output = "";
   for (const stream of [shell.stdout, shell.stderr]) {

@@ -63,7 +63,6 @@ test.each(["", "data"])(
       expect((await send("PUT", "/files/docs/c", "content")).ok).toBe(true);
     });
   },
-  30_000,
 );
 
 test("a folder is lost once it has been gone for the grace period, and not after an I/O error", async () => {

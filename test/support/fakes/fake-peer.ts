@@ -116,7 +116,8 @@ export class FakePeer implements RemotePeer {
   async digests(ranges: readonly KeyRange[]): Promise<KeyDigest[]> {
     this.asks++;
     if (this.onHas === "failing") throw new CaskError("PEER_FAILED", `${this.uuid} is broken`);
-    return ranges.map((range) => this.table().digest(range));
+    const table = this.table();
+    return ranges.map((range) => table.digest(range));
   }
 
   async keysIn(range: KeyRange): Promise<KeysPage> {

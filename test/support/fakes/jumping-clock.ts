@@ -6,6 +6,11 @@ export class JumpingClock extends SystemClock {
   jumpedMs = 0;
   private readonly waiting = new Set<{ readonly atMs: number; readonly fire: () => void }>();
 
+  /** Tests jump by exactly the length of a timeout. A grace would then have to pass in real time. */
+  override get graceMs(): undefined {
+    return undefined;
+  }
+
   override nowMs(): number {
     return super.nowMs() + this.jumpedMs;
   }

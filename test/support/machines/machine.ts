@@ -5,7 +5,7 @@ import { type IncomingMessage, request } from "node:http";
 import { join, resolve } from "node:path";
 import { text } from "node:stream/consumers";
 import type { StatusOfAll } from "../../../src/api/schemas/status.ts";
-import { GRACE_VARIABLES } from "../processes/grace.ts";
+import { INHERITED } from "../processes/processes.ts";
 import { type Credentials, signedHeaders, type ToSend } from "../s3/signed-request.ts";
 
 export const ROOT: Credentials = { name: "admin", secret: "secret-of-the-admin" };
@@ -15,11 +15,6 @@ export const PORTS = { s3: 29_000, console: 29_001, gossip: 29_020 } as const;
 
 const REQUEST_TIMEOUT_MS = 15_000;
 const CLI_TIMEOUT_MS = 150_000;
-const INHERITED = {
-  PATH: process.env["PATH"],
-  NODE_COMPILE_CACHE: resolve("node_modules/.cache/node"),
-  ...GRACE_VARIABLES,
-};
 
 export type Variables = Readonly<Record<string, string>>;
 

@@ -24,7 +24,6 @@ export function launchBrowser(more: readonly string[] = []): Promise<Browser> {
  */
 export async function openPage(browser: Browser, options: BrowserContextOptions = {}) {
   const page: Page = await (await browser.newContext(options)).newPage();
-  page.setDefaultTimeout(10_000);
   const problems: string[] = [];
   page.on("pageerror", ({ message }) => problems.push(message));
   page.on("console", (message) => {

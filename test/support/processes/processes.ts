@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { mkdtemp, readdir, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { homedir, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { formationOf, indexOfUnformed } from "../../../src/api/schemas/formation.ts";
@@ -24,7 +24,8 @@ export const SECRET = "a secret for tests";
 /** The variables that a process gets from the test that starts it. */
 export const INHERITED = {
   PATH: process.env["PATH"],
-  NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"],
+  HOME: homedir(),
+  NODE_COMPILE_CACHE: resolve("node_modules/.cache/node"),
   ...GRACE_VARIABLES,
 };
 
