@@ -19,6 +19,28 @@ interface Output {
   readonly stderr: string;
 }
 
+/** Runs Node.js with these arguments, and resolves with the output, whatever the exit code. */
+type Run = (args: readonly string[]) => Promise<Output>;
+
+/** The code with one defect, and without it. */
+interface Trial {
+  readonly runWithDefect: Run;
+  readonly runControl: Run;
+}
+
+/** A defect can make a simulator run for ever. */
+const RUN_MAX_MS = 30 * 60_000;
+
+/** Simulators make many short-lived objects and buffers. `test/run.sh` explains these options. */
+const HEAP_OPTIONS = [
+  "--min-semi-space-size=32",
+  "--max-semi-space-size=64",
+  "--initial-heap-size=512",
+  "--external-memory-accounted-in-global-limit",
+  "--single-threaded-gc",
+  "--no-incremental-marking",
+];
+
 const { values } = parseArgs({
   options: {
     seeds: { type: "string", default: "300" },
@@ -35,6 +57,10 @@ const chosen = values.only?.split(",").flatMap(mutantsNamed) ?? MUTANTS;
 /** The output of each control run, by its arguments. Many defects show in the same seed. */
 const controls = new Map<string, Promise<Output>>();
 const missed: string[] = [];
+const scratch = mkdtempSync(path.join(tmpdir(), "cask-mutants-"));
+process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
+/** Copies are used again, because Node.js and Jest keep compiled files by their paths. */
+const idleCopies: string[] = [];
 await forEachOf(chosen, processCount, async (mutant) => {
   const begun = performance.now();
   const result = await hunt(mutant).catch((error: unknown) => {
@@ -54,26 +80,40 @@ function mutantsNamed(wanted: string): Mutant[] {
 }
 
 /** Returns a line that says what has found the defect. Rejects if nothing has. */
-function hunt(mutant: Mutant): Promise<string> {
-  return inCopy(mutant.edits, (folder) =>
-    mutant.test ? failureOf(mutant.test, folder) : violationOf(simulatorFor(mutant), folder),
-  );
+async function hunt(mutant: Mutant): Promise<string> {
+  const copy = idleCopies.pop() ?? makeCopy();
+  const trial: Trial = {
+    runWithDefect: (args) => withEdits(mutant.edits, copy, () => runNode(args, copy)),
+    runControl: (args) => controls.getOrInsertComputed(args.join(" "), () => runNode(args, copy)),
+  };
+  try {
+    return await (mutant.test ? failureOf(mutant.test, trial) : violationOf(simulatorFor(mutant), trial));
+  } finally {
+    idleCopies.push(copy);
+  }
 }
 
-async function inCopy<T>(edits: Mutant["edits"], work: (folder: string) => Promise<T>): Promise<T> {
-  const folder = mkdtempSync(path.join(tmpdir(), "cask-mutant-"));
+function makeCopy(): string {
+  const copy = mkdtempSync(path.join(scratch, "copy-"));
+  for (const name of ["src", "test", "package.json", "jest.config.js", "tsconfig.json"]) {
+    cpSync(path.join(ROOT, name), path.join(copy, name), { recursive: true });
+  }
+  symlinkSync(path.join(ROOT, "node_modules"), path.join(copy, "node_modules"));
+  return copy;
+}
+
+async function withEdits<T>(edits: Mutant["edits"], copy: string, work: () => Promise<T>): Promise<T> {
+  const originals = new Map<string, string>();
   try {
-    for (const name of ["src", "test", "package.json", "jest.config.js", "tsconfig.json"]) {
-      cpSync(path.join(ROOT, name), path.join(folder, name), { recursive: true });
-    }
-    symlinkSync(path.join(ROOT, "node_modules"), path.join(folder, "node_modules"));
     for (const edit of edits) {
-      const file = path.join(folder, edit.file);
-      writeFileSync(file, mutated(readFileSync(file, "utf8"), edit));
+      const file = path.join(copy, edit.file);
+      const source = readFileSync(file, "utf8");
+      originals.getOrInsert(file, source);
+      writeFileSync(file, mutated(source, edit));
     }
-    return await work(folder);
+    return await work();
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    for (const [file, source] of originals) writeFileSync(file, source);
   }
 }
 
@@ -82,36 +122,39 @@ function simulatorFor(mutant: Mutant): string[] {
   const { hunter, options = [] } = mutant;
   if (hunter) return [`test/campaigns/${hunter}.ts`, "--seeds", values.seeds, ...options, "--until-breach"];
   const seeds = ["--seeds", values.seeds, ...kindFor(mutant)];
-  return ["--max-semi-space-size=64", "test/campaigns/sim.ts", ...seeds, "--processes", "1", "--until-breach"];
+  return ["test/campaigns/sim.ts", ...seeds, "--processes", "1", "--until-breach"];
 }
 
 /** A violation counts only if the same seed passes without the defect. */
-async function violationOf(simulator: readonly string[], cwd: string): Promise<string> {
-  const { stdout, stderr } = await runNode(simulator, cwd);
+async function violationOf(simulator: readonly string[], { runWithDefect, runControl }: Trial): Promise<string> {
+  const { stdout, stderr } = await runWithDefect(simulator);
   // A staged schedule has no seed, and runs before the first one.
   const [line, seed = "1"] = /^found after (?:seed (\d+))?.*$/m.exec(stdout) ?? [];
   if (line === undefined) throw new Error(stderr === "" ? "all seeds pass" : `the simulator has failed: ${stderr}`);
 
-  const control = await controlRun([...simulator, "--from", seed, "--seeds", "1"]);
+  const control = await runControl([...simulator, "--from", seed, "--seeds", "1"]);
   if (control.stdout.includes(": 0 with a violation")) return line;
   throw new Error(`the simulator also fails without the defect: ${control.stdout}${control.stderr}`);
 }
 
-/** Resolves with the output, whatever the exit code. */
 function runNode(args: readonly string[], cwd: string): Promise<Output> {
   // The copy lacks the file that ALLOWED_SKIPS names.
-  const options = { cwd, env: { ...process.env, ALLOWED_SKIPS: "" }, maxBuffer: Infinity };
-  return new Promise((resolve) => {
-    execFile(process.execPath, args, options, (_error, stdout, stderr) => resolve({ stdout, stderr }));
+  const env = { ...process.env, ALLOWED_SKIPS: "", NODE_COMPILE_CACHE: path.join(scratch, "compiled") };
+  const options = { cwd, env, maxBuffer: Infinity, timeout: RUN_MAX_MS };
+  return new Promise((resolve, reject) => {
+    execFile(process.execPath, [...HEAP_OPTIONS, ...args], options, (error, stdout, stderr) => {
+      if (error?.killed) reject(new Error(`no result after ${RUN_MAX_MS / 60_000} minutes`));
+      else resolve({ stdout, stderr });
+    });
   });
 }
 
 /** A failure counts only if the same tests pass without the defect. */
-async function failureOf(test: string, cwd: string): Promise<string> {
+async function failureOf(test: string, { runWithDefect, runControl }: Trial): Promise<string> {
   const args = ["node_modules/.bin/jest", "-i", test];
-  const count = failedCountIn(await runNode(args, cwd));
+  const count = failedCountIn(await runWithDefect(args));
   if (count === 0) throw new Error(`all tests in ${test} pass`);
-  if (failedCountIn(await controlRun(args)) > 0) throw new Error(`${test} also fails without the defect`);
+  if (failedCountIn(await runControl(args)) > 0) throw new Error(`${test} also fails without the defect`);
   return `found by ${count} of the tests in ${test}`;
 }
 
@@ -119,10 +162,6 @@ function failedCountIn({ stderr }: Output): number {
   const [summary] = /^Tests: .*\d+ passed/m.exec(stderr) ?? [];
   if (!summary) throw new Error(`no test has passed, so the run shows nothing: ${stderr}`);
   return Number(/(\d+) failed/.exec(summary)?.[1] ?? 0);
-}
-
-function controlRun(args: readonly string[]): Promise<Output> {
-  return controls.getOrInsertComputed(args.join(" "), () => inCopy([], (folder) => runNode(args, folder)));
 }
 
 function kindFor({ seeds, edits }: Mutant): string[] {
