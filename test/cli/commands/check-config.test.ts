@@ -5,7 +5,7 @@ import type { Lines } from "../../../src/cli/commands/output.ts";
 import type { Terminal } from "../../../src/cli/commands/terminal.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { opened } from "../../support/machines/opened.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { inFolder, TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const ROOT = "MINIO_ROOT_USER=admin\nMINIO_ROOT_PASSWORD=a-long-password\n";
 const folders = new TemporaryFolders();
@@ -17,15 +17,16 @@ afterAll(() => folders.removeAll());
 
 /** Returns all that the check of a file prints. */
 async function check(content: string, as?: string): Promise<string> {
-  const file = join(await folders.make(), "env");
+  const folder = await folders.make();
+  const file = join(folder, "env");
   writeFileSync(file, content);
   const lines: string[] = [];
   const note = (text: string) => void lines.push(text);
-  await checkConfig(
-    stub<Terminal>({ note, result: async (_json: object, text: Lines) => note([text].flat().join("\n")) }),
-    { file, ...(as && { as }) },
-    {},
-  );
+  const terminal = stub<Terminal>({
+    note,
+    result: async (_json: object, text: Lines) => note([text].flat().join("\n")),
+  });
+  await inFolder(folder, () => checkConfig(terminal, { file, ...(as && { as }) }, {}));
   return lines.join("\n").replaceAll(/ +/g, " ");
 }
 

@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import type { Command } from "commander";
 import { backUp } from "../../../src/cli/backup/back-up.ts";
 import { checkBackup } from "../../../src/cli/backup/check.ts";
@@ -15,7 +16,7 @@ import { CaskError } from "../../../src/core/errors.ts";
 import { type StartedNode, startNode } from "../../../src/server/node/start-node.ts";
 import { settle } from "../../support/fakes/manual-clock.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { inFolder, TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 jest.mock("../../../src/cli/backup/back-up.ts", () => ({ backUp: jest.fn() }));
 jest.mock("../../../src/cli/backup/check.ts", () => ({ checkBackup: jest.fn() }));
@@ -43,6 +44,10 @@ async function cask(line: string): Promise<string> {
   if (process.exitCode) lines.push(`exit ${process.exitCode}`);
   process.exitCode = undefined;
   return lines.join("\n");
+}
+
+function checkSettings(file: string): Promise<string> {
+  return inFolder(dirname(file), () => cask(`config check ${file}`));
 }
 
 test("the help explains each command and option", () => {
@@ -203,7 +208,7 @@ describe("in a folder", () => {
   test("a check of settings prints warnings, and what is set", async () => {
     const file = `${await folders.make()}/env`;
     writeFileSync(file, "CASK_PORT=81\nOTHER=a\n");
-    expect(await cask(`config check ${file}`)).toMatch(
+    expect(await checkSettings(file)).toMatch(
       /^warning: line 2: is not a setting.*\nCASK_PORT +81 +\(file\)\nvalid\nno access keys: .*$/,
     );
     expect(jest.mocked(Terminal.prototype.result).mock.lastCall?.[0]).toMatchObject({
@@ -216,7 +221,7 @@ describe("in a folder", () => {
   test("a check of settings names a line of another program, but not its text", async () => {
     const file = `${await folders.make()}/env`;
     writeFileSync(file, "CASK_PORT=81\nrestOfSecret==\n");
-    expect(await cask(`config check ${file}`)).toMatch(/^warning: line 2: is not a setting of cask;(?!.*Secret)/s);
+    expect(await checkSettings(file)).toMatch(/^warning: line 2: is not a setting of cask;(?!.*Secret)/s);
   });
 
   test.each(["env/node0", "env/node1", "env/node2"])("%s has the form that all programs read alike", (file) => {
@@ -226,14 +231,14 @@ describe("in a folder", () => {
   test("a check of settings fails if systemd would not see the access keys", async () => {
     const file = `${await folders.make()}/env`;
     writeFileSync(file, "CASK_ACCESS_KEYS=a:secret-of-a:admin\n");
-    expect(await cask(`config check ${file}`)).toBe("CASK_ACCESS_KEYS  set  (file)\nvalid");
+    expect(await checkSettings(file)).toBe("CASK_ACCESS_KEYS  set  (file)\nvalid");
     writeFileSync(file, "\uFEFFCASK_ACCESS_KEYS=a:secret-of-a:admin\n");
-    await expect(cask(`config check ${file}`)).rejects.toThrow("systemd or Docker would misread line 1 of");
+    await expect(checkSettings(file)).rejects.toThrow("systemd or Docker would misread line 1 of");
     for (const before of ["OTHER=C:\\", "# keys \\", 'OTHER="open']) {
       writeFileSync(file, `${before}\nCASK_ACCESS_KEYS=a:secret-of-a:admin\n`);
-      await expect(cask(`config check ${file}`)).rejects.toThrow("systemd or Docker would misread line");
+      await expect(checkSettings(file)).rejects.toThrow("systemd or Docker would misread line");
     }
-    await expect(cask(`config check ${file}.none`)).rejects.toMatchObject({ code: "BAD_CONFIG" });
+    await expect(checkSettings(`${file}.none`)).rejects.toMatchObject({ code: "BAD_CONFIG" });
   });
 });
 

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { previewStart } from "../../../src/server/launch/preview.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { INHERITED, until } from "../../support/processes/processes.ts";
-import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
+import { inFolder, TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 type Variables = Record<string, string>;
 
@@ -118,7 +118,7 @@ test.each(WAYS)(
   "$name exposes what SECURITY.md says",
   async ({ name, args, as, env }) => {
     const cwd = realpathSync(await folders.make());
-    const { config } = await previewStart(as, { ...env, HOME: cwd });
+    const { config } = await inFolder(cwd, () => previewStart(as, { ...env, HOME: cwd }));
     const url = await start(args, env, cwd);
     const fromPath = `local-${hash("sha1", join(cwd, "data/node0")).slice(0, 8)}`;
     const guesses = ["minioadmin", "only-for-this-machine", fromPath];

@@ -1,3 +1,7 @@
+/**
+ * No acknowledged blob may be lost with the shipped timeouts, however a node reacts to a delay.
+ * @real-timeouts
+ */
 import { SystemRandom } from "../../../src/core/random.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { killDuringUploads } from "../../support/processes/kill-uploads.ts";

@@ -1,3 +1,7 @@
+/**
+ * Leases and gossip must keep names linearizable with the shipped timeouts.
+ * @real-timeouts
+ */
 import { expectLinearizable, SETTINGS } from "../../support/processes/frozen-nodes.ts";
 import { type NodeProcess, ProcessCluster, until } from "../../support/processes/processes.ts";
 

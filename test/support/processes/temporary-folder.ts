@@ -35,3 +35,14 @@ export class TemporaryFolders {
     await Promise.all(this.made.splice(0).map((folder) => rm(folder, { recursive: true, force: true })));
   }
 }
+
+/** Changes the working folder meanwhile. A preview of a start looks into `./data`, which `npm start` may have filled. */
+export async function inFolder<T>(folder: string, work: () => Promise<T>): Promise<T> {
+  const before = process.cwd();
+  process.chdir(folder);
+  try {
+    return await work();
+  } finally {
+    process.chdir(before);
+  }
+}
