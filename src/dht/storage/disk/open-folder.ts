@@ -60,7 +60,7 @@ async function makeRoot(files: FileSystem, layout: Layout): Promise<void> {
   }
 }
 
-/** Returns how many were missing. Syncs the others, in which a killed process may have left names that are not durable. */
+/** Returns how many were missing. Syncs the others: a killed process may have left names in them not durable. */
 async function makeFolders(files: FileSystem, layout: Layout): Promise<number> {
   for (const folder of [layout.stage, layout.quarantine, layout.blobs]) await makeFolder(files, folder);
   const present = new Set(await files.readdir(layout.blobs));
