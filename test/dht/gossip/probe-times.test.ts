@@ -33,6 +33,7 @@ function setUp(udps: ReadonlyArray<Member["udp"]>, { protocol = 5, nowMs = 100 }
       outbox,
       healthScore,
       profile: PROFILES.lan,
+      graceMs: 0,
       source: () => ({}),
       nextSeqNo: () => ++seqNo,
       stateMessages: { probeFailed: () => said.push("failed") },
