@@ -21,6 +21,12 @@ const HELD_BACK_RETRY_MS = 1_000;
 /** A page has room for so many events that arrive during its read barrier. */
 const ARRIVING_COUNT = 16;
 
+/**
+ * Events are counted only up to this number. Counting reads their rows, and comes before the wait for memory, so
+ * nothing limits how many requests do it at once.
+ */
+export const COUNTED_MAX_COUNT = 32;
+
 export interface ChangeFeedOptions extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock"> {
   readonly reader: EventReader;
   /** How long deleted and overwritten versions are kept (CASK_FILES_KEEP). */
@@ -146,7 +152,8 @@ export class ChangeFeed {
   /** The page has no more events than were charged. Most have a few, which need no wait. */
   private async selectedPage(from: FeedCursor, { limit, select, hold }: FeedQuery) {
     const { table } = this.options.metastore;
-    const count = Math.min(limit, table.countEvents(from.bucket, passedBy(table, from), limit) + ARRIVING_COUNT);
+    const knownCount = table.countEvents(from.bucket, passedBy(table, from), COUNTED_MAX_COUNT);
+    const count = knownCount < COUNTED_MAX_COUNT ? Math.min(limit, knownCount + ARRIVING_COUNT) : limit;
     const release = await hold?.(count);
     let events: readonly ObjectEvent[] = [];
     try {

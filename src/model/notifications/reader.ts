@@ -38,8 +38,15 @@ export class EventReader {
     const { metastore } = this.options;
     const { table } = metastore;
     const { end, isHeldBack } = await this.settledEnd(bucket);
-    if (table !== metastore.table) throw new CaskError("DONT_KNOW", "the metadata database was replaced meanwhile");
-    const page = table.eventPage(bucket, cursor ?? end, end, limit);
+    const pacer = metastore.pacer();
+    const steps = table.eventPageSteps(bucket, cursor ?? end, end, limit);
+    let page: EventPage | undefined;
+    while (!page) {
+      if (pacer.mustPause()) await pacer.pause();
+      if (table !== metastore.table) throw new CaskError("DONT_KNOW", "the metadata database was replaced meanwhile");
+      const step = steps.next();
+      if (step.done) page = step.value;
+    }
     // A backlog may outlast a retired encryption key, and must still be delivered.
     const events = page.events.map((event) => ({ ...event, version: this.options.keyring.reveal(event.version) }));
     return { ...page, events, isHeldBack };

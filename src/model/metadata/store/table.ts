@@ -50,7 +50,7 @@ const QUERIES = {
   ...pick(rowRepair, "page", "isDamaged"),
   ...pick(localState, "isComplete", "tokens", "recall"),
   ...pick(decisions, "hasOpenProposal", "openSlot", "proposerOf", "proposesRowsIn", "mayChoosingChangeRecords"),
-  ...pick(pages, "eventPage", "countEvents", "lastEvent", "joinCursors", "changedBuckets"),
+  ...pick(pages, "eventPage", "eventPageSteps", "countEvents", "lastEvent", "joinCursors", "changedBuckets"),
   ...pick(
     queues,
     "eventSources",

@@ -74,8 +74,25 @@ export function lastEvent(db: SqliteFile, bucket: string, series: string, until:
   return Math.max(...numbers, Math.min(until, lastPurgedEvent(db, bucket, series)));
 }
 
-/** Merges the series by time. This node must have all changes of `end`. */
+/** Reads a short page in one step. */
 export function eventPage(db: SqliteFile, bucket: string, cursor: Vector, end: Vector, limit: number): EventPage {
+  const steps = eventPageSteps(db, bucket, cursor, end, limit);
+  let step = steps.next();
+  while (!step.done) step = steps.next();
+  return step.value;
+}
+
+/**
+ * Merges the series by time, and yields after each event, where the caller may pause. This node must have all changes
+ * of `end`.
+ */
+export function* eventPageSteps(
+  db: SqliteFile,
+  bucket: string,
+  cursor: Vector,
+  end: Vector,
+  limit: number,
+): Generator<void, EventPage> {
   const heads = rangesOf(db, bucket, cursor, end).flatMap((range) => {
     const rest = eventsIn(db, range);
     const { value: event } = rest.next();
@@ -88,6 +105,7 @@ export function eventPage(db: SqliteFile, bucket: string, cursor: Vector, end: V
     const { value: next } = first.rest.next();
     if (next) first.event = next;
     else heads.splice(heads.indexOf(first), 1);
+    yield;
   }
   const hasMore = heads.length > 0;
   const unread = heads.map(({ event }) => event);
