@@ -61,3 +61,35 @@ export class Pacer {
     }
   }
 }
+
+/**
+ * Paces many tasks that may wake at the same moment, such as one for each bucket. Each has little work, so a `Pacer` of
+ * its own would never pause, but together they would hold up requests for seconds.
+ */
+export class SharedPacer {
+  private readonly clock: Pick<Clock, "nowMs">;
+  private spentMs = 0;
+  private pause: Promise<void> | undefined;
+
+  constructor(clock: Pick<Clock, "nowMs">) {
+    this.clock = clock;
+  }
+
+  /** Calls `work` in this step, or in a later one if it is over. Only the synchronous part of `work` counts. */
+  async run<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+    while (this.pause) await this.pause;
+    const begunMs = this.clock.nowMs();
+    try {
+      return work();
+    } finally {
+      this.spentMs += this.clock.nowMs() - begunMs;
+      if (this.spentMs >= STEP_MS) this.pause = this.endStep();
+    }
+  }
+
+  private async endStep(): Promise<void> {
+    await turn();
+    this.spentMs = 0;
+    this.pause = undefined;
+  }
+}

@@ -76,6 +76,8 @@ export class Buckets {
   private readonly stored: (bucket: string) => StoredSettings;
   private readonly storedLifecycle: (bucket: string) => Reading<{ settings: Partial<BucketSettings> }>;
   private readonly storedEvents: (bucket: string) => Reading<{ rules: readonly EventRule[] }>;
+  /** Each upload needs this, and the rules of all buckets may not fit into the cache of `storedEvents`. */
+  private readonly eventsCheck: (bucket: string) => { readonly isCorrupt: boolean };
   private readonly compiled = new WeakMap<BucketSettings, readonly Statement[]>();
   private readonly mutex = new KeyedMutex();
 
@@ -93,6 +95,8 @@ export class Buckets {
     });
     this.storedLifecycle = metastore.records.cached((bucket) => metastore.records.get(LIFECYCLE, bucket));
     this.storedEvents = metastore.records.cached((bucket) => metastore.records.get(EVENT_RULES, bucket));
+    const checkEvents = (bucket: string) => ({ isCorrupt: isCorrupt(metastore.records.get(EVENT_RULES, bucket)) });
+    this.eventsCheck = metastore.records.cached(checkEvents, { isSummary: true });
   }
 
   /** Returns the names of all buckets. With thousands of them, it holds up other requests, so prefer `each`. */
@@ -246,7 +250,7 @@ export class Buckets {
     const [kind] = this.stored(bucket).corrupt;
     if (kind) return kind;
     if (isCorrupt(this.storedLifecycle(bucket))) return LIFECYCLE;
-    return isCorrupt(this.storedEvents(bucket)) ? EVENT_RULES : undefined;
+    return this.eventsCheck(bucket).isCorrupt ? EVENT_RULES : undefined;
   }
 
   hasIntactSettings(bucket: string): boolean {

@@ -1,3 +1,4 @@
+import type { SharedPacer } from "../../core/async/steps.ts";
 import { messageOf } from "../../core/errors.ts";
 import { KIB } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
@@ -109,6 +110,8 @@ export class Delivery {
   private readonly options: DeliveryOptions;
   private readonly name: QueueName;
   private readonly held: HeldEvents;
+  /** Shared by all queues of the node. Each step of a queue reads its rules, which may be long. */
+  private readonly pacer: SharedPacer;
   private readonly succession: Succession;
   private readonly stopping = new AbortController();
   private batch: Batch | undefined;
@@ -119,10 +122,11 @@ export class Delivery {
   private savedMs = Number.NEGATIVE_INFINITY;
   private expiredCount = 0;
 
-  constructor(options: DeliveryOptions, name: QueueName, held: HeldEvents) {
+  constructor(options: DeliveryOptions, name: QueueName, held: HeldEvents, pacer: SharedPacer) {
     this.options = options;
     this.name = name;
     this.held = held;
+    this.pacer = pacer;
     this.succession = new Succession(options.clock, STALLED_MS);
   }
 
@@ -138,7 +142,7 @@ export class Delivery {
     while (!this.stopping.signal.aborted) {
       try {
         await this.save();
-        await this.step();
+        await this.pacer.run(() => this.step());
       } catch (error) {
         this.report(error);
         await this.pause(TICK_MS);
@@ -176,7 +180,7 @@ export class Delivery {
       const page = await reader.page(before.bucket, before.cursor, heldCount);
       this.held.count -= heldCount - page.events.length;
       heldCount = page.events.length;
-      const work = this.workOn(page);
+      const work = await this.pacer.run(() => this.workOn(page));
       if (!work || work.position.sender !== before.sender || this.stopping.signal.aborted) return;
       const { cursor, sender } = work.position;
       if (sender !== view().self) {

@@ -1,3 +1,4 @@
+import { SharedPacer } from "../../core/async/steps.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
 import { cursorAfter } from "../metadata/store/events/pages.ts";
 import { bucketOf, EVENT_RULES, type Queue } from "../metadata/store/events/queues.ts";
@@ -29,6 +30,7 @@ export class Webhooks {
   /** By source, and then by target. */
   private readonly deliveries = new Map<string, Map<string, Delivery>>();
   private readonly heldEvents: HeldEvents = { count: 0 };
+  private readonly pacer: SharedPacer;
   private readonly running = new Set<Promise<void>>();
   /** `MetadataStore.recordChanges` for which the deliveries were made. */
   private asOf = -1;
@@ -46,6 +48,7 @@ export class Webhooks {
     };
     this.options = { ...options, count };
     this.backlogs = new Backlogs(options);
+    this.pacer = new SharedPacer(options.clock);
   }
 
   start(): void {
@@ -101,7 +104,7 @@ export class Webhooks {
   }
 
   private startDelivery(source: string, target: string): Delivery {
-    const delivery = new Delivery(this.options, { source, target }, this.heldEvents);
+    const delivery = new Delivery(this.options, { source, target }, this.heldEvents, this.pacer);
     const run = delivery.run().finally(() => this.running.delete(run));
     this.running.add(run);
     return delivery;

@@ -1,3 +1,4 @@
+import { SMALLEST_BYTES, setBudget } from "../../../src/core/memory/budget.ts";
 import type { ObjectLocation } from "../../../src/dht/peer/metadata-protocol.ts";
 import type { ChangesPart } from "../../../src/dht/peer/replication-protocol.ts";
 import { Buckets } from "../../../src/model/buckets/buckets.ts";
@@ -145,6 +146,22 @@ test("corrupt notification rules refuse uploads, whose events would be lost, unt
   expect(upload()).toBe("DONT_KNOW");
   await buckets.set("photos", { eventRules });
   expect(upload()).toBeUndefined();
+});
+
+test("uploads read a bucket's notification rules only once, even if those of all buckets exceed the cache", async () => {
+  const metastore = await openMetadataStore(":memory:");
+  setBudget(SMALLEST_BYTES);
+  const buckets = new Buckets(metastore);
+  setBudget(Number.POSITIVE_INFINITY);
+  const prefix = "p".repeat(500_000);
+  const eventRules = [{ id: "", arn: "a", target: "hook", events: ["s3:ObjectCreated:*"], prefix, suffix: "" }];
+  const names = ["one", "two", "three", "four"];
+  for (const bucket of names) await buckets.set(bucket, { eventRules });
+  for (const bucket of names) buckets.checkQuota({ bucket, name: "a" }, 1);
+  const get = jest.spyOn(metastore.records, "get");
+  for (const bucket of names) buckets.checkQuota({ bucket, name: "a" }, 1);
+  expect(get).not.toHaveBeenCalled();
+  await metastore.close();
 });
 
 describe("the parts in a bucket with a quota", () => {

@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import { type HeldEvents, SHORT_PAGE_COUNT } from "../../../src/model/notifications/delivery.ts";
 import type { Webhooks } from "../../../src/model/notifications/webhooks.ts";
 import { IDLE } from "../../support/fakes/unwired.ts";
@@ -167,4 +168,20 @@ test("new rules of one bucket make no node read those of another", async () => {
   await site.finish(node.objects.bucketRequests.set("other", { eventRules }));
   await put();
   for (const { mock } of reads) expect(new Set(mock.calls.flat())).toEqual(new Set(["other"]));
+});
+
+test("other requests run between queues that wake together and are slow to read", async () => {
+  const { site, node, put } = await started({ nodes: 1, quorum: 1 });
+  const eventRules = [{ id: "", arn: "one", target: "one", events: ["s3:ObjectCreated:*"], prefix: "", suffix: "" }];
+  const others = ["second", "third", "fourth"];
+  for (const bucket of others) await site.finish(node.objects.bucketRequests.set(bucket, { eventRules }));
+  await put();
+  const reads = jest.spyOn(node.table, "queuesOf");
+  const startMs = node.process.nowMs();
+  jest.spyOn(node.process, "nowMs").mockImplementation(() => startMs + 10 * reads.mock.calls.length);
+  node.objects.events.changeSignal.wake();
+  await turn();
+  expect(reads.mock.calls.length).toBeLessThan(others.length);
+  for (const _bucket of others) await turn();
+  expect(new Set(reads.mock.calls.flat())).toEqual(new Set([BUCKET, ...others]));
 });

@@ -165,8 +165,11 @@ export class Records {
     else await this.store.write("remove", SYSTEM_BUCKET, kind.prefix + key);
   }
 
-  /** Caches the results of a function that reads records, until any record changes. */
-  cached<T extends object>(compute: (key: string) => T): (key?: string) => T {
+  /**
+   * Caches the results of a function that reads records, until any record changes. A result counts with the size of
+   * those records, unless it `isSummary` and keeps nothing of them.
+   */
+  cached<T extends object>(compute: (key: string) => T, { isSummary = false } = {}): (key?: string) => T {
     const maxBytes = memorySizes().recordCacheBytes;
     const cache = new LRUCache<string, { readonly asOf: number; readonly value: T }>({ maxSize: maxBytes });
     return (key = "") => {
@@ -175,7 +178,8 @@ export class Records {
       if (known?.asOf === asOf) return known.value;
       const charsBefore = this.readChars;
       const value = compute(key);
-      const bytes = CACHE_ENTRY_BYTES + DECODED_FACTOR * (key.length + this.readChars - charsBefore);
+      const keptChars = isSummary ? 0 : this.readChars - charsBefore;
+      const bytes = CACHE_ENTRY_BYTES + DECODED_FACTOR * (key.length + keptChars);
       // Even the largest value must be kept, because one request asks for it many times.
       cache.set(key, { asOf, value }, { size: Math.min(bytes, Math.floor(maxBytes / 2)) });
       return value;
