@@ -48,6 +48,12 @@ const USES = {
 
 type Use = keyof typeof USES;
 
+/**
+ * A client's upload is held as it has arrived, and as the copy in its stage. If only one were charged, twice as many
+ * would begin as `MemorySizes.stagedBytes` has room for, and a burst would go through temporary files.
+ */
+const UPLOAD_COPIES_COUNT = 2;
+
 /** A row of a listing with a key of usual length, and its part of the response. */
 const ROW_BYTES = 2 * KIB;
 
@@ -142,13 +148,15 @@ class Account {
     const { req, res } = this;
     if (res.closed) throw new CaskError("BAD_REQUEST", "the client closed the connection");
     const isReading = () => reading !== undefined && !req.complete && (reading.isStalled?.() ?? true);
+    const sender = this.senderOf();
+    const isClientUpload = use === "upload" && sender !== "node";
     const claim: Claim = {
-      bytes,
+      bytes: isClientUpload ? UPLOAD_COPIES_COUNT * bytes : bytes,
       waitsForClient: () => (res.headersSent ? res.writableLength > 0 : isReading()),
       lastSentMs: () => reading?.lastSentMs?.(),
       cancel: () => (res.headersSent ? res.destroy() : reading?.cancel(tooSlow())),
     };
-    const allowance = allowanceFor(this.senderOf(), use);
+    const allowance = allowanceFor(sender, use);
     if (isEstimate(use)) this.workAllowance = allowance;
     const taken = allowance.tryTake(claim);
     const release = this.track(taken ?? (await this.waitFor(allowance, claim)));

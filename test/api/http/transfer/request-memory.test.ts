@@ -61,7 +61,7 @@ async function request(sender: Sender, body = "", declaredBytes = body.length) {
 }
 
 /** Returns the wait of another request for the same allowance. */
-async function rival(use: "document" | "page", sender: Sender = "client") {
+async function rival(use: "document" | "page" | "upload", sender: Sender = "client") {
   const granted = holdMemory((await request(sender)).req, use, MIB) as Promise<unknown>;
   granted.catch(() => undefined);
   return { granted };
@@ -74,6 +74,11 @@ test("a document is charged until its response, long after it has arrived", asyn
   expect(await isPending(granted)).toBe(true);
   res.end();
   await granted;
+});
+
+test("small uploads wait once their copies would no longer be staged in memory", async () => {
+  await holdMemory((await request("client")).req, "upload", memorySizes().stagedBytes);
+  expect(await isPending((await rival("upload")).granted)).toBe(true);
 });
 
 test("work stays charged after its client has left", async () => {
