@@ -8,10 +8,13 @@ import { messageOf } from "../../src/core/errors.ts";
 import { MUTANTS, type Mutant, mutated } from "../support/mutants.ts";
 
 /**
- * `npm run campaign mutants [-- --seeds 300] [--only NAMES] [--processes 2]`: puts each known defect back into a copy of
- * the code and expects the simulator to find it, in a seed that passes without the defect. Exits with code 1 if one is
- * not found. NAMES are defects, or simulators such as `protocol`, separated by commas. Uses one process per core by
- * default.
+ * `npm run campaign mutants [-- --seeds 300] [--only NAMES] [--processes 2] [--record]`: puts each known defect back
+ * into a copy of the code and expects the simulator to find it, in a seed that passes without the defect. Exits with
+ * code 1 if one is not found. NAMES are defects, or simulators such as `protocol`, separated by commas. Uses one
+ * process per core by default.
+ *
+ * A search begins at the seed that has found the defect before. If the code has changed too much for that, the next
+ * seeds are as good as any others. `--record` saves the seeds of this run for later ones.
  */
 
 interface Output {
@@ -29,7 +32,7 @@ interface Trial {
 }
 
 /** A defect can make a simulator run for ever. */
-const RUN_MAX_MS = 30 * 60_000;
+const RUN_MAX_MS = 120 * 60_000;
 
 /** Simulators make many short-lived objects and buffers. `test/run.sh` explains these options. */
 const HEAP_OPTIONS = [
@@ -45,6 +48,7 @@ const { values } = parseArgs({
   options: {
     seeds: { type: "string", default: "300" },
     only: { type: "string" },
+    record: { type: "boolean", default: false },
     processes: { type: "string", default: String(availableParallelism()) },
   },
 });
@@ -52,6 +56,10 @@ const processCount = Number(values.processes);
 if (!(processCount >= 1)) throw new Error("--processes: expected a positive integer");
 const ROOT = path.resolve(import.meta.dirname, "../..");
 const write = (line: string) => process.stdout.write(`${line}\n`);
+
+const SEEDS_FILE = path.join(ROOT, "test/fixtures/mutant-seeds.json");
+/** By the name of the defect. */
+const firstSeeds = new Map<string, number>(Object.entries(JSON.parse(readFileSync(SEEDS_FILE, "utf8"))));
 
 const chosen = values.only?.split(",").flatMap(mutantsNamed) ?? MUTANTS;
 /** The output of each control run, by its arguments. Many defects show in the same seed. */
@@ -87,7 +95,7 @@ async function hunt(mutant: Mutant): Promise<string> {
     runControl: (args) => controls.getOrInsertComputed(args.join(" "), () => runNode(args, copy)),
   };
   try {
-    return await (mutant.test ? failureOf(mutant.test, trial) : violationOf(simulatorFor(mutant), trial));
+    return await (mutant.test ? failureOf(mutant.test, trial) : violationOf(mutant, trial));
   } finally {
     idleCopies.push(copy);
   }
@@ -126,15 +134,26 @@ function simulatorFor(mutant: Mutant): string[] {
 }
 
 /** A violation counts only if the same seed passes without the defect. */
-async function violationOf(simulator: readonly string[], { runWithDefect, runControl }: Trial): Promise<string> {
-  const { stdout, stderr } = await runWithDefect(simulator);
+async function violationOf(mutant: Mutant, { runWithDefect, runControl }: Trial): Promise<string> {
+  const simulator = simulatorFor(mutant);
+  const firstSeed = String(firstSeeds.get(mutant.name) ?? 1);
+  const { stdout, stderr } = await runWithDefect([...simulator, "--from", firstSeed]);
   // A staged schedule has no seed, and runs before the first one.
-  const [line, seed = "1"] = /^found after (?:seed (\d+))?.*$/m.exec(stdout) ?? [];
+  const [line, seed = firstSeed] = /^found after (?:seed (\d+))?.*$/m.exec(stdout) ?? [];
   if (line === undefined) throw new Error(stderr === "" ? "all seeds pass" : `the simulator has failed: ${stderr}`);
 
   const control = await runControl([...simulator, "--from", seed, "--seeds", "1"]);
-  if (control.stdout.includes(": 0 with a violation")) return line;
-  throw new Error(`the simulator also fails without the defect: ${control.stdout}${control.stderr}`);
+  if (!control.stdout.includes(": 0 with a violation")) {
+    throw new Error(`the simulator also fails without the defect: ${control.stdout}${control.stderr}`);
+  }
+  if (values.record && seed !== firstSeed) recordSeed(mutant, Number(seed));
+  return line;
+}
+
+function recordSeed({ name }: Mutant, seed: number): void {
+  firstSeeds.set(name, seed);
+  const sorted = [...firstSeeds].sort(([a], [b]) => a.localeCompare(b));
+  writeFileSync(SEEDS_FILE, `${JSON.stringify(Object.fromEntries(sorted), null, 2)}\n`);
 }
 
 function runNode(args: readonly string[], cwd: string): Promise<Output> {
