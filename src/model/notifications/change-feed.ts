@@ -1,3 +1,4 @@
+import { SharedPacer } from "../../core/async/steps.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { Release } from "../../core/memory/allowance.ts";
@@ -20,12 +21,6 @@ const HELD_BACK_RETRY_MS = 1_000;
 
 /** A page has room for so many events that arrive during its read barrier. */
 const ARRIVING_COUNT = 16;
-
-/**
- * Events are counted only up to this number. Counting reads their rows, and comes before the wait for memory, so
- * nothing limits how many requests do it at once.
- */
-export const COUNTED_MAX_COUNT = 32;
 
 export interface ChangeFeedOptions extends Pick<MetadataServices, "metastore" | "replicator" | "view" | "clock"> {
   readonly reader: EventReader;
@@ -56,10 +51,13 @@ export class ChangeFeed {
   /** True once the node stops. No request waits then. */
   isStopped = false;
   private readonly options: ChangeFeedOptions;
+  /** Counting events reads their rows. It comes before the wait for memory, so all readers could do it in one turn. */
+  private readonly counting: SharedPacer;
   private readersCount = 0;
 
   constructor(options: ChangeFeedOptions) {
     this.options = options;
+    this.counting = new SharedPacer(options.clock);
   }
 
   stop(): void {
@@ -151,9 +149,11 @@ export class ChangeFeed {
 
   /** The page has no more events than were charged. Most have a few, which need no wait. */
   private async selectedPage(from: FeedCursor, { limit, select, hold }: FeedQuery) {
-    const { table } = this.options.metastore;
-    const knownCount = table.countEvents(from.bucket, passedBy(table, from), COUNTED_MAX_COUNT);
-    const count = knownCount < COUNTED_MAX_COUNT ? Math.min(limit, knownCount + ARRIVING_COUNT) : limit;
+    const knownCount = await this.counting.run(() => {
+      const { table } = this.options.metastore;
+      return table.countEvents(from.bucket, passedBy(table, from), limit);
+    });
+    const count = Math.min(limit, knownCount + ARRIVING_COUNT);
     const release = await hold?.(count);
     let events: readonly ObjectEvent[] = [];
     try {

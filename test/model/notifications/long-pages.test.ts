@@ -1,11 +1,11 @@
-import { Pacer } from "../../../src/core/async/steps.ts";
-import { COUNTED_MAX_COUNT, FEED_PAGE_MAX_COUNT } from "../../../src/model/notifications/change-feed.ts";
+import { Pacer, SharedPacer } from "../../../src/core/async/steps.ts";
+import { FEED_PAGE_MAX_COUNT } from "../../../src/model/notifications/change-feed.ts";
 import { IDLE } from "../../support/fakes/unwired.ts";
 import { Site } from "../../support/sim/events/site.ts";
 import type { NamesNode } from "../../support/sim/protocol/names-node.ts";
 import { BUCKET } from "../../support/sim/protocol/world.ts";
 
-const NAMES = Array.from({ length: COUNTED_MAX_COUNT + 20 }, (_, i) => `object${i}`);
+const NAMES = Array.from({ length: 50 }, (_, i) => `object${i}`);
 
 const QUERY = {
   ...IDLE.feedQuery,
@@ -23,8 +23,8 @@ async function withEvents() {
   const { feed } = node.objects;
   const cursor = await site.finish(feed.open(BUCKET, "now"));
   for (const name of NAMES) await site.finish(site.put(name));
-  const readPage = async () => {
-    const { events } = await site.finish(feed.next(cursor, QUERY));
+  const readPage = async (query = {}) => {
+    const { events } = await site.finish(feed.next(cursor, { ...QUERY, ...query }));
     return events.map(({ version }) => version.name);
   };
   return { metastore: node.metastore, readPage };
@@ -40,9 +40,12 @@ test("other requests run while a long page of events is read", async () => {
   expect(pause.mock.calls.length).toBeGreaterThan(NAMES.length / 5);
 });
 
-test("the change feed counts only a few events before it waits for memory, and still fills its page", async () => {
-  const { metastore, readPage } = await withEvents();
-  const countEvents = jest.spyOn(metastore.table, "countEvents");
-  expect(await readPage()).toEqual(NAMES);
-  expect(Math.max(...countEvents.mock.results.map(({ value }) => value))).toBe(COUNTED_MAX_COUNT);
+test("a reader of the change feed is charged for the events that wait for it, which are counted in shared steps", async () => {
+  const { readPage } = await withEvents();
+  const run = jest.spyOn(SharedPacer.prototype, "run");
+  const hold = jest.fn();
+  expect(await readPage({ hold })).toEqual(NAMES);
+  expect(hold.mock.calls).toEqual([[NAMES.length + 16]]);
+  expect(await Promise.all(run.mock.results.map(({ value }) => value))).toContain(NAMES.length);
+  run.mockRestore();
 });
