@@ -36,10 +36,10 @@ heap="$heap --external-memory-accounted-in-global-limit"
 heap="$heap --single-threaded-gc --no-incremental-marking"
 recycle=''
 
-# With such a heap, each worker grows to 1.2 GiB. On a small machine they collect early, and Jest replaces those that have grown.
+# With such a heap, each worker grows to 2 GiB. On a smaller machine they collect early, and Jest replaces those that have grown.
 memory_bytes=$(node -p 'String(Math.min(os.totalmem(), process.constrainedMemory() || Infinity))')
 memory_mib=$((memory_bytes / 1024 / 1024))
-if [ "$memory_mib" -lt 5120 ]; then
+if [ "$memory_mib" -lt 7168 ]; then
   heap='--max-semi-space-size=8 --heap-growing-percent=30'
   recycle='--workerIdleMemoryLimit=250MB'
 fi
@@ -47,6 +47,9 @@ fi
 # and Jest sees only its heap.
 workers=3
 [ "$memory_mib" -ge 3072 ] || workers=2
+# Tests with clusters of real processes wait more, for the timers of their nodes.
+e2e_workers=4
+[ "$memory_mib" -ge 5120 ] || e2e_workers=3
 if [ "$memory_mib" -lt 1536 ]; then
   echo "The tests need 2 GB of memory, and this machine has $memory_mib MiB. Add swap if they are killed." >&2
 fi
@@ -69,8 +72,8 @@ slow_tests() {
   set -- --testSequencer=./test/support/longest-first.ts "$@"
   jest_step slow node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers "$@" \
     --testPathIgnorePatterns=test/e2e -- "$pattern"
-  # These wait more, for timers of real nodes. Their workers keep a small heap, because each new process begins as a copy of one.
-  jest_step slow jest --maxWorkers=$((workers + 1)) "$@" -- "test/e2e/.*$pattern"
+  # These workers keep a small heap, because each new process begins as a copy of one.
+  jest_step slow jest --maxWorkers=$e2e_workers "$@" -- "test/e2e/.*$pattern"
 }
 
 nightly='[.]nightly[.]slow[.]'

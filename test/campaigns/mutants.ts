@@ -31,18 +31,11 @@ interface Trial {
   readonly runControl: Run;
 }
 
-/** A defect can make a simulator run for ever. */
+/** A defect can make a simulator run for ever. Without one, 300 seeds can take an hour on a busy machine. */
 const RUN_MAX_MS = 120 * 60_000;
 
-/** Simulators make many short-lived objects and buffers. `test/run.sh` explains these options. */
-const HEAP_OPTIONS = [
-  "--min-semi-space-size=32",
-  "--max-semi-space-size=64",
-  "--initial-heap-size=512",
-  "--external-memory-accounted-in-global-limit",
-  "--single-threaded-gc",
-  "--no-incremental-marking",
-];
+/** Simulators make many short-lived objects. */
+const HEAP_OPTION = "--max-semi-space-size=64";
 
 const { values } = parseArgs({
   options: {
@@ -161,7 +154,7 @@ function runNode(args: readonly string[], cwd: string): Promise<Output> {
   const env = { ...process.env, ALLOWED_SKIPS: "", NODE_COMPILE_CACHE: path.join(scratch, "compiled") };
   const options = { cwd, env, maxBuffer: Infinity, timeout: RUN_MAX_MS };
   return new Promise((resolve, reject) => {
-    execFile(process.execPath, [...HEAP_OPTIONS, ...args], options, (error, stdout, stderr) => {
+    execFile(process.execPath, [HEAP_OPTION, ...args], options, (error, stdout, stderr) => {
       if (error?.killed) reject(new Error(`no result after ${RUN_MAX_MS / 60_000} minutes`));
       else resolve({ stdout, stderr });
     });

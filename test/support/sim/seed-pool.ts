@@ -20,6 +20,8 @@ export class SeedPool {
 
   constructor() {
     process.once("exit", () => this.close());
+    // A signal would end this process without "exit", and leave a child that never ends its seed.
+    process.once("SIGTERM", () => process.exit(143));
   }
 
   /** Rejects if the process ends without a result. */
