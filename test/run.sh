@@ -29,14 +29,14 @@ jest_step() {
 }
 
 # The simulator makes many short-lived objects. With a large heap, V8 collects them less often.
-heap='--min-semi-space-size=32 --max-semi-space-size=64 --initial-heap-size=512'
+heap='--min-semi-space-size=32 --max-semi-space-size=64 --initial-heap-size=512 --heap-growing-percent=50'
 # Otherwise, V8 would collect the whole heap after each 64 MiB of buffers.
 heap="$heap --external-memory-accounted-in-global-limit"
 # The workers of Jest already use all cores, so collecting in more threads or in small steps only costs time.
 heap="$heap --single-threaded-gc --no-incremental-marking"
 recycle=''
 
-# With such a heap, each worker grows to 2 GiB. On a smaller machine they collect early, and Jest replaces those that have grown.
+# With such a heap, each worker grows to 1.6 GiB. On a smaller machine they collect early, and Jest replaces those that have grown.
 memory_bytes=$(node -p 'String(Math.min(os.totalmem(), process.constrainedMemory() || Infinity))')
 memory_mib=$((memory_bytes / 1024 / 1024))
 if [ "$memory_mib" -lt 7168 ]; then
