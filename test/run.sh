@@ -36,7 +36,7 @@ heap="$heap --external-memory-accounted-in-global-limit"
 heap="$heap --single-threaded-gc --no-incremental-marking"
 recycle=''
 
-# With such a heap, each worker grows to 1.6 GiB. On a smaller machine they collect early, and Jest replaces those that have grown.
+# With such a heap, each worker grows to 1.6 GiB or more. On a smaller machine they collect early, and Jest replaces those that have grown.
 memory_bytes=$(node -p 'String(Math.min(os.totalmem(), process.constrainedMemory() || Infinity))')
 memory_mib=$((memory_bytes / 1024 / 1024))
 if [ "$memory_mib" -lt 7168 ]; then
@@ -72,7 +72,7 @@ slow_tests() {
   set -- --testSequencer=./test/support/longest-first.ts "$@"
   jest_step slow node $heap node_modules/jest/bin/jest.js $recycle --maxWorkers=$workers "$@" \
     --testPathIgnorePatterns=test/e2e -- "$pattern"
-  # These workers keep a small heap, because each new process begins as a copy of one.
+  # These workers keep a small heap, because they start many processes, and a fork takes longer with a large one.
   jest_step slow jest --maxWorkers=$e2e_workers "$@" -- "test/e2e/.*$pattern"
 }
 

@@ -40,7 +40,7 @@ const GRACE_MS = 3_000;
 
 /** jest's environment for Node.js, with less work for the processor, and the grace of `processes/grace.ts`. */
 class Environment extends TestEnvironment {
-  /** Nodes keep notes on their drives in the home folder, so each test file gets its own. */
+  /** A node records its mount points in the home folder, so each test file gets its own. */
   private readonly home = mkdtempSync(join(os.tmpdir(), "cask-home-"));
 
   constructor(...[config, context]: ConstructorParameters<typeof TestEnvironment>) {

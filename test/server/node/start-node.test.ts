@@ -48,6 +48,18 @@ it("does not call a blob absent before it has met its neighbors", async () => {
   await node.stop();
 });
 
+it("finds a free gossip port, so that nodes with a cluster secret can run side by side", async () => {
+  const first = await startNode({ CASK_CLUSTER_SECRET: "a-cluster-secret" });
+  try {
+    const second = await startNode({ CASK_CLUSTER_SECRET: "another-cluster-secret" });
+    const { status } = await fetch(`${second.url}/status/`);
+    await second.stop();
+    expect(status).toBe(200);
+  } finally {
+    await first.stop();
+  }
+});
+
 it("has the given buckets in its S3 API, and refuses a name that no bucket can have", async () => {
   const node = await startNode({ buckets: ["photos", "docs"] });
   const put = async (bucket: string) => (await fetch(`${node.s3Url}/${bucket}/a`, { method: "PUT", body: "a" })).status;

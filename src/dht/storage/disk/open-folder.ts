@@ -60,7 +60,10 @@ async function makeRoot(files: FileSystem, layout: Layout): Promise<void> {
   }
 }
 
-/** Returns how many were missing. Syncs the others: a killed process may have left names in them not durable. */
+/**
+ * Returns how many folders were missing. Syncs those that existed, because a process may have been killed between
+ * storing a file and syncing its folder. A new folder is empty, so the sync of its parent is enough.
+ */
 async function makeFolders(files: FileSystem, layout: Layout): Promise<number> {
   for (const folder of [layout.stage, layout.quarantine, layout.blobs]) await makeFolder(files, folder);
   const present = new Set(await files.readdir(layout.blobs));
