@@ -27,10 +27,10 @@ export default {
   testTimeout: 60_000,
   maxWorkers: 2,
   transformIgnorePatterns: [
-    "/node_modules/(?!@noble/|@exodus/|envalid/|client-zip/|jose/|commander/|fast-check/|pure-rand/)",
+    "/node_modules/(?!@noble/|@exodus/|envalid/|client-zip/|content-disposition/|jose/|commander/|fast-check/|pure-rand/)",
   ],
   transform: {
-    "^.+\\.ts$|/(@noble|@exodus|envalid|client-zip|jose|commander|fast-check|pure-rand)/.+\\.js$": [
+    "^.+\\.ts$|/(@noble|@exodus|envalid|client-zip|content-disposition|jose|commander|fast-check|pure-rand)/.+\\.js$": [
       "@swc/jest",
       { jsc: { parser: { syntax: "typescript" }, target: "es2023" }, module: { type: "commonjs" } },
     ],

@@ -62,6 +62,11 @@ test("extracts the same bytes however the body is split", async () => {
   await fc.assert(property);
 });
 
+test.each([7, 65_536])("keeps a line that only begins with the boundary, in chunks of %d bytes", async (chunkBytes) => {
+  const file = `before\r\n--${BOUNDARY}and more\r\nafter`;
+  expect((await fileOf(form([part(FILE, file), END], chunkBytes))).toString()).toBe(file);
+});
+
 test("accepts a file name that is not UTF-8", async () => {
   expect((await fileOf(form([part('name="file"; filename="\xe4.png"', "bytes"), END]))).toString()).toBe("bytes");
 });
