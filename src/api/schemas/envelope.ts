@@ -3,14 +3,13 @@
  * fragments as in github.com/secure-io/sio-go.
  */
 
-import { createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
+import { argon2, createCipheriv, createDecipheriv, pbkdf2Sync } from "node:crypto";
+import { promisify } from "node:util";
 import { Semaphore } from "../../core/async/semaphore.ts";
 import { CaskError } from "../../core/errors.ts";
 import { assertRoomFor } from "../../core/memory/container.ts";
 import type { Random } from "../../core/random.ts";
-import { programModule } from "../../core/runtime/program-files.ts";
 import { decodeDocument } from "../../core/text.ts";
-import { Thread } from "../../core/threads/thread.ts";
 
 const SALT_BYTES = 32;
 const NONCE_BYTES = 8;
@@ -21,10 +20,11 @@ const ARGON_AES = 0;
 const ARGON_CHACHA = 1;
 const PBKDF_AES = 2;
 
-/** Each Argon2 key derivation takes 64 MiB, which is freed only when its thread exits. */
+/** The parameters of MinIO's clients. `memory` is in KiB. */
+const ARGON_COST = { passes: 1, memory: 65_536, parallelism: 4, tagLength: 32 };
+
+/** Each Argon2 key derivation takes that much memory, and a thread of the pool that also serves the disk. */
 const DERIVATIONS = new Semaphore("encrypted requests of mc admin", 1, 64);
-/** The memory of one Argon2 key derivation, including the thread that runs it. */
-const DERIVATION_BYTES = 76 * 2 ** 20;
 
 export async function sealEnvelope(text: string, password: string, random: Pick<Random, "hex">): Promise<Buffer> {
   const head = Buffer.from(random.hex(HEAD_BYTES), "hex");
@@ -97,8 +97,7 @@ async function keyOf(head: Buffer, password: string): Promise<Uint8Array> {
   const salt = Uint8Array.from(head.subarray(0, SALT_BYTES));
   if (head[SALT_BYTES] === PBKDF_AES) return pbkdf2Sync(password, salt, 8_192, 32, "sha256");
   return DERIVATIONS.run(() => {
-    assertRoomFor("an encrypted request of mc admin", DERIVATION_BYTES);
-    const thread = new Thread<object, Uint8Array>(programModule("api/schemas/argon-thread-entry"));
-    return thread.ask({ password, salt }).finally(() => thread.close());
+    assertRoomFor("an encrypted request of mc admin", 1_024 * ARGON_COST.memory);
+    return promisify(argon2)("argon2id", { message: password, nonce: salt, ...ARGON_COST });
   });
 }

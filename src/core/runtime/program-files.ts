@@ -24,7 +24,6 @@ export const BACKGROUND_PROGRAMS = [
   "api/http/transfer/send-thread-entry",
   "model/metadata/store/writer/thread-entry",
   "dht/placement/table-thread-entry",
-  "api/schemas/argon-thread-entry",
   "model/sql-index/thread-entry",
 ] as const;
 
