@@ -122,7 +122,7 @@ async function withEdits<T>(edits: Mutant["edits"], copy: string, work: () => Pr
 function simulatorFor(mutant: Mutant): string[] {
   const { hunter, options = [] } = mutant;
   if (hunter) return [`test/campaigns/${hunter}.ts`, "--seeds", values.seeds, ...options, "--until-breach"];
-  const seeds = ["--seeds", values.seeds, ...kindFor(mutant)];
+  const seeds = ["--seeds", values.seeds, ...kindFor(mutant), ...options];
   return ["test/campaigns/sim.ts", ...seeds, "--processes", "1", "--until-breach"];
 }
 

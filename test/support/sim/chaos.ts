@@ -20,6 +20,36 @@ const HIDDEN_MS = 16_000;
 
 const FOLDER_SEEN = "an operator sees that its folder was deleted";
 
+/** How often each fault strikes, by the name of its method. */
+export const FAULT_WEIGHTS = {
+  kill: 5,
+  powerCut: 5,
+  dieSoon: 8,
+  wipe: 3,
+  freeze: 4,
+  partition: 5,
+  oneWay: 3,
+  badNetwork: 5,
+  diskErrors: 4,
+  diskFull: 2,
+  diskHangs: 2,
+  rot: 8,
+  rotBeforeCompaction: 1,
+  segmentGone: 2,
+  segmentHeader: 1,
+  drain: 2,
+  wrongSettings: 2,
+  leave: 2,
+  readOnly: 2,
+  otherPlacement: 3,
+  nonsenseTables: 2,
+  twin: 2,
+  sharedRoot: 2,
+  oldDirectory: 3,
+} as const;
+
+export type FaultName = keyof typeof FAULT_WEIGHTS;
+
 /**
  * Causes all kinds of faults while clients store and fetch blobs. The seed determines which, when
  * and where.
@@ -27,47 +57,28 @@ const FOLDER_SEEN = "an operator sees that its folder was deleted";
 export class Chaos {
   private readonly cluster: SimCluster;
   private readonly random: Random;
+  private readonly favored: FaultName | undefined;
   private drained: Host | null = null;
   private healed = false;
 
-  constructor(cluster: SimCluster) {
+  /** Half of all strikes are the `favored` fault. */
+  constructor(cluster: SimCluster, favored?: FaultName) {
     this.cluster = cluster;
+    this.favored = favored;
     this.random = cluster.stream("chaos");
   }
 
   /** Starts or ends one fault. */
   strike(): void {
-    const faults: ReadonlyArray<readonly [number, () => void]> = [
-      [5, () => this.kill()],
-      [5, () => this.powerCut()],
-      [8, () => this.dieSoon()],
-      [3, () => this.wipe()],
-      [4, () => this.freeze()],
-      [5, () => this.partition()],
-      [3, () => this.oneWay()],
-      [5, () => this.badNetwork()],
-      [4, () => this.diskErrors()],
-      [2, () => this.diskFull()],
-      [2, () => this.diskHangs()],
-      [8, () => this.rot()],
-      [1, () => this.rotBeforeCompaction()],
-      [2, () => this.segmentGone()],
-      [1, () => this.segmentHeader()],
-      [2, () => this.drain()],
-      [2, () => this.wrongSettings()],
-      [2, () => this.leave()],
-      [2, () => this.readOnly()],
-      [3, () => this.otherPlacement()],
-      [2, () => this.nonsenseTables()],
-      [2, () => this.twin()],
-      [2, () => this.sharedRoot()],
-      [3, () => this.oldDirectory()],
-    ];
-    let at = this.random.next() * faults.reduce((sum, [weight]) => sum + weight, 0);
-    for (const [weight, fault] of faults) {
+    const { favored } = this;
+    const faults = Object.entries(FAULT_WEIGHTS) as [FaultName, number][];
+    const totalWeight = faults.reduce((sum, [, weight]) => sum + weight, 0);
+    if (favored) faults.push([favored, totalWeight]);
+    let at = this.random.next() * (favored ? 2 * totalWeight : totalWeight);
+    for (const [name, weight] of faults) {
       at -= weight;
       if (at >= 0) continue;
-      fault();
+      this[name]();
       return;
     }
   }

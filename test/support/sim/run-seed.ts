@@ -3,7 +3,7 @@ import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import type { Random } from "../../../src/core/random.ts";
 import { ownersOf } from "../../../src/dht/repair/repair-plan.ts";
-import { Chaos } from "./chaos.ts";
+import { Chaos, type FaultName } from "./chaos.ts";
 import { runNames } from "./names/run-names.ts";
 import type { SimSettings } from "./node-run.ts";
 import type { KnownBlob } from "./oracle.ts";
@@ -13,6 +13,8 @@ export interface SeedOptions {
   readonly seed: number;
   readonly nodes?: number;
   readonly blobs?: number;
+  /** Makes up half of the faults in a seed for blobs. */
+  readonly fault?: FaultName | undefined;
   /** In place of those that follow from the seed. */
   readonly settings?: Partial<SimSettings>;
   /** Receives the cluster in its final state. */
@@ -72,9 +74,12 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
   };
 }
 
-async function runBlobs({ seed, nodes = 5, blobs = 200 }: SeedOptions, settings: SimSettings): Promise<SimCluster> {
+async function runBlobs(
+  { seed, nodes = 5, blobs = 200, fault }: SeedOptions,
+  settings: SimSettings,
+): Promise<SimCluster> {
   const cluster = new SimCluster({ seed, nodes, settings });
-  const chaos = new Chaos(cluster);
+  const chaos = new Chaos(cluster, fault);
   const random = cluster.stream("clients");
   for (const host of cluster.hosts) host.startAtMs = random.next() * 2_000;
   // The last node joins later, when the cluster already has blobs.

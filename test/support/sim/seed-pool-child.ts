@@ -6,7 +6,7 @@ import type { SeedRequest, SeedSummary } from "./seed-pool.ts";
 Error.stackTraceLimit = 0; // thousands of errors are expected
 flushCompileCache(); // Node.js would do so at the exit, but the pool kills this process
 
-process.on("message", async ({ seed, keepsHistory }: SeedRequest) => {
-  const { breaches, events, history } = await runSeed({ seed });
+process.on("message", async ({ keepsHistory, ...options }: SeedRequest) => {
+  const { breaches, events, history } = await runSeed(options);
   process.send?.({ breaches, events, history: keepsHistory ? history : [] } satisfies SeedSummary);
 });

@@ -1,9 +1,8 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import type { SeedResult } from "./run-seed.ts";
+import type { SeedOptions, SeedResult } from "./run-seed.ts";
 
-export interface SeedRequest {
-  readonly seed: number;
+export interface SeedRequest extends Pick<SeedOptions, "seed" | "fault"> {
   /** A history is large, so it is sent back only if somebody reads it. */
   readonly keepsHistory: boolean;
 }
