@@ -1,9 +1,32 @@
 import { existsSync, readFileSync } from "node:fs";
-import { architectureViolations } from "./support/rules/architecture-rules.ts";
+import { architectureViolations, reachedFrom } from "./support/rules/architecture-rules.ts";
 import { sourceFiles } from "./support/rules/source-files.ts";
 
 test("the source code respects its layers", () => {
   expect(architectureViolations(sourceFiles("src"))).toEqual([]);
+});
+
+describe("the blob cluster stands alone", () => {
+  const isAbove = (path: string) => /^src\/(model|api\/(s3|console|status)|server|cli)\//.test(path);
+
+  test("its routes and the HTTP server import nothing of objects, not even types", () => {
+    const files = sourceFiles("src");
+    const roots = files.map(({ path }) => path).filter((path) => /^src\/api\/(http|main\/(blobs|nodes))\//.test(path));
+    const reached = reachedFrom(roots, files);
+    expect(reached).toContain("src/dht/blobs/put.ts");
+    expect(reached.filter(isAbove)).toEqual([]);
+  });
+
+  test("npm run test:blobs loads nothing of objects", () => {
+    const files = [...sourceFiles("src"), ...sourceFiles("test")];
+    const withoutTypes = files.map(({ path, text }) => ({ path, text: text.replaceAll(/^import type [^;]*;/gm, "") }));
+    const roots = files
+      .map(({ path }) => path)
+      .filter((path) => /^test\/(core|dht)\/.*(?<!\.slow)\.test\.ts$/.test(path));
+    const reached = reachedFrom(roots, withoutTypes);
+    expect(reached).toContain("src/dht/node/dht.ts");
+    expect(reached.filter(isAbove)).toEqual([]);
+  });
 });
 
 test("docs/internals/architecture.md names only files and folders that exist", () => {
@@ -14,13 +37,13 @@ test("docs/internals/architecture.md names only files and folders that exist", (
   expect(names.filter((name) => !existsSync(name) && !existsSync(`src/${name}`))).toEqual([]);
 });
 
-test("only storage, replicas, transfers and hash threads know pooled buffers", () => {
+test("only storage, replicas, transfers, hash threads and the cipher know pooled buffers", () => {
   const knowing = sourceFiles("src").filter(({ text }) => text.includes("/buffer-pool.ts"));
   expect(
     knowing
       .map(({ path }) => path)
       .filter((path) => !/^src\/(dht\/(storage|replica)|api\/http\/transfer|core\/(hashing|memory))\//.test(path)),
-  ).toEqual([]);
+  ).toEqual(["src/model/encryption/cipher.ts"]);
 });
 
 test("only the pool makes a view that is longer than the bytes it was given, or a writer for existing memory", () => {
@@ -141,7 +164,8 @@ test("requests use the metadata only through read, write and decide", () => {
     "src/api/serving/context.ts",
   ]);
   const handlers = others.filter(
-    ({ path }) => path.startsWith("src/api/") && !/^src\/api\/(serving\/context|main\/nodes\/)/.test(path),
+    ({ path }) =>
+      path.startsWith("src/api/") && !/^src\/api\/(serving\/context|main\/objects\/member-routes)/.test(path),
   );
   const choosing = handlers.filter(({ text }) => /replication\/|context\.(exchange|decider)\b/.test(text));
   expect(choosing.map(({ path }) => path)).toEqual([]);

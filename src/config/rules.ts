@@ -4,14 +4,11 @@ import { SystemClock } from "../core/async/clock.ts";
 import { BLOCKED_PORTS } from "../core/blocked-ports.ts";
 import { messageOf } from "../core/errors.ts";
 import { formatBytes } from "../core/format.ts";
-import { DAY_MS, GOSSIP_METADATA_BYTES } from "../core/limits.ts";
+import { DAY_MS, GOSSIP_METADATA_BYTES, GOSSIP_METADATA_REST_BYTES } from "../core/limits.ts";
 import { isMisread, notUtf8 } from "../core/text.ts";
 import { ALL_NODES } from "../dht/peer/protocol.ts";
 import { SETTINGS, type Values } from "./settings.ts";
 import { encodingWarning, readTextFile } from "./text-file.ts";
-
-/** Gossip metadata besides UUID, base URL, zone, and secret. */
-export const GOSSIP_METADATA_REST_BYTES = 280;
 
 /** What makes valid settings invalid together. Settings that are invalid themselves are undefined. */
 export function* conflicts(values: Partial<Values>): Iterable<string> {

@@ -1,6 +1,7 @@
 import type { CleanedEnv, CleanedEnvAccessors } from "envalid";
 import { KIB } from "../core/limits.ts";
 import { allInterfaces } from "../core/system/addresses.ts";
+import { DEFAULT_POINTS } from "../dht/placement/ring.ts";
 import * as v from "./validators.ts";
 
 /** Larger blobs are always files, whatever the setting. */
@@ -183,7 +184,7 @@ export const SETTINGS = {
   CASK_VNODES: v.whole(
     1,
     4096,
-  )({ default: "128", example: "256", desc: "Virtual nodes on the ring: the weight of this node" }),
+  )({ default: String(DEFAULT_POINTS), example: "256", desc: "Virtual nodes on the ring: the weight of this node" }),
   CASK_ZONE: v.nodeId({
     example: "rack-1",
     desc: "Rack, room or site: replicas go to different zones, once all nodes have a zone",

@@ -85,6 +85,9 @@ export const GOSSIP_STREAMS_MAX_COUNT = 128;
 export const GOSSIP_LAG_MIN_MS = 250;
 /** Size of a member's metadata in gossip, as in memberlist. */
 export const GOSSIP_METADATA_BYTES = 512;
+
+/** The part of it besides UUID, base URL, zone, and secret. */
+export const GOSSIP_METADATA_REST_BYTES = 280;
 /** Keys whose repair is retried, and the wait before the first retry. It doubles each time. */
 export const REPAIR_RETRIES_MAX_COUNT = 10_000;
 export const REPAIR_RETRY_MS = 5_000;

@@ -1,5 +1,5 @@
 /** The oldest release whose nodes can be members beside this one, and can serve its commands. */
-const OLDEST = { major: 0, minor: 10 };
+const OLDEST = { major: 0, minor: 11 };
 
 export const OLDEST_SUPPORTED_VERSION = `${OLDEST.major}.${OLDEST.minor}.0`;
 

@@ -2,6 +2,7 @@
  * `npm run campaign bench-directory [-- --files 100000]`: measures the directory of files without HTTP: disk
  * and memory for each file, and the time to write, find, list and delete.
  */
+
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,9 +11,9 @@ import { SystemClock } from "../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../src/core/key.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import { type ChangesPart, parseChangesPart } from "../../src/dht/peer/replication-protocol.ts";
+import { type ChangesPart, parseChangesPart } from "../../src/model/metadata/protocol/replication-protocol.ts";
 import { MetadataStore } from "../../src/model/metadata/store/metadata-store.ts";
-import { unwired } from "../support/fakes/unwired.ts";
+import { unwiredNode } from "../support/fakes/unwired-node.ts";
 
 const { values } = parseArgs({ options: { files: { type: "string", default: "100000" } } });
 const count = Number(values.files);
@@ -21,7 +22,7 @@ const folder = mkdtempSync(join(tmpdir(), "cask-directory-"));
 const path = join(folder, "files.sqlite");
 const open = (file: string) =>
   MetadataStore.open({
-    hooks: unwired().metastore,
+    hooks: unwiredNode().metastore,
     path: file,
     clock: new SystemClock(),
     random: new SystemRandom(),

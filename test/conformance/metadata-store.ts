@@ -1,10 +1,11 @@
 import { SystemClock } from "../../src/core/async/clock.ts";
 import { silentLogger } from "../../src/core/log.ts";
 import { SystemRandom } from "../../src/core/random.ts";
-import type { ChangesPart, VersionRecord } from "../../src/dht/peer/replication-protocol.ts";
+import type { ChangesPart, VersionRecord } from "../../src/model/metadata/protocol/replication-protocol.ts";
 import type { NewVersion } from "../../src/model/metadata/store/format/stored-row.ts";
 import { MetadataStore } from "../../src/model/metadata/store/metadata-store.ts";
-import { noneSpared, unwired } from "../support/fakes/unwired.ts";
+import { noneSpared } from "../support/fakes/unwired.ts";
+import { unwiredNode } from "../support/fakes/unwired-node.ts";
 
 /** What every directory must do. `open`: returns an empty one. */
 export function metadataStoreConformance(open: () => Promise<MetadataStore>): void {
@@ -434,7 +435,7 @@ export function metadataStoreConformance(open: () => Promise<MetadataStore>): vo
 
 export function openMetadataStore(path: string): Promise<MetadataStore> {
   return MetadataStore.open({
-    hooks: unwired().metastore,
+    hooks: unwiredNode().metastore,
     path,
     clock: new SystemClock(),
     random: new SystemRandom(),

@@ -141,6 +141,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "replica overwritten in place",
     what: "a corrupt replica is overwritten in place without being truncated",
+    options: ["--fault", "rot"],
     edits: [
       {
         file: "src/dht/storage/disk/file-store.ts",
@@ -270,6 +271,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "duplicate UUID accepted",
     what: "a second process with the same UUID is not refused",
+    options: ["--fault", "twin"],
     edits: [
       {
         file: "src/dht/cluster/heartbeat.ts",
@@ -309,6 +311,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "vouch without hashing",
     what: "a node vouches for a replica without reading it",
+    options: ["--fault", "rot"],
     edits: [
       {
         file: "src/dht/replica/vouch-server.ts",
@@ -333,6 +336,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "replaced disk reports absent",
     what: "a node with a replaced disk reports blobs as absent instead of unknown",
+    options: ["--fault", "wipe"],
     edits: [
       {
         file: "src/dht/replica/local-peer.ts",
@@ -344,6 +348,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "segment not synced",
     what: "records are acknowledged before their segment is synced",
+    options: ["--fault", "powerCut"],
     edits: [
       { file: "src/dht/storage/segments/writer.ts", from: "? constants.O_DSYNC : 0", to: "? constants.O_NOCTTY : 0" },
     ],
@@ -351,6 +356,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "segment deleted too early",
     what: "compaction deletes a segment before its replicas are moved",
+    options: ["--fault", "dieSoon"],
     edits: [
       {
         file: "src/dht/storage/segments/compaction.ts",
@@ -362,6 +368,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "missing segment ignored",
     what: "a start without one of the segments reports its replicas as absent",
+    options: ["--fault", "segmentGone"],
     edits: [
       { file: "src/dht/storage/segments/recovery.ts", from: "hasLost: this.lostCount > 0,", to: "hasLost: false," },
     ],
@@ -369,6 +376,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "segment header not repaired",
     what: "damaged segment headers are not repaired while the node runs",
+    options: ["--fault", "segmentHeader"],
     edits: [
       {
         file: "src/dht/storage/disk/disk-backend.ts",
@@ -383,8 +391,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/dht/cluster/cluster.ts",
-        from: "leastReplicas: Math.min(this.leastReplicas, ...this.membership.all().map((m) => leastReplicasOf(m.nodeInfo))),",
-        to: "leastReplicas: Math.min(this.writeQuorum, ...this.membership.all().map((m) => m.nodeInfo.write_quorum)),",
+        from: "Math.min(this.leastReplicas.count, ...ofMembers)",
+        to: "Math.min(this.writeQuorum, ...this.membership.all().map((m) => m.nodeInfo.write_quorum))",
       },
     ],
   },
@@ -510,6 +518,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "placement tables without tie-break",
     what: "of two placement tables with the same version, each node keeps its own",
+    options: ["--fault", "nonsenseTables"],
     edits: [{ file: "src/dht/placement/table.ts", from: "  return digest > otherDigest;", to: "  return false;" }],
   },
   ...PROTOCOL_MUTANTS,

@@ -1,9 +1,8 @@
 import { createHash } from "node:crypto";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
-import type { Cipher } from "../../dht/replica/cipher.ts";
 import { chunksOf, closeOpened, copiesOf } from "../../dht/replica/opened.ts";
 import type { BodyDigests } from "../../dht/replica/staged-upload.ts";
+import type { Cipher } from "../../model/encryption/cipher.ts";
 import { hasCustomerKey } from "../../model/encryption/hashes.ts";
 import {
   etagOf,
@@ -12,6 +11,7 @@ import {
   type MultipartUpload,
   type ObjectVersion,
 } from "../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../model/metadata/protocol/metadata-protocol.ts";
 import { type Expected, expectsAbsent } from "../../model/objects/conditional-writes.ts";
 import type { ObjectBody } from "../../model/objects/encrypted-upload.ts";
 import type { Completion, MultipartUploads } from "../../model/objects/multipart/multipart-uploads.ts";

@@ -1,8 +1,8 @@
 /** Limits what a copy or a restored version inherits, so that it cannot bypass a policy on ACLs or tags. */
 
-import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
 import type { Action } from "../../model/iam/policy/actions.ts";
 import type { ObjectVersion } from "../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../model/metadata/protocol/metadata-protocol.ts";
 import type { Access } from "./access.ts";
 import { type Caller, withConditions } from "./caller.ts";
 

@@ -12,6 +12,8 @@ export const LIST_PARAMETERS = ["prefix", "delimiter", "after", "limit"];
 /** The build cache and Cockatiel's API support neither prefix-scoped permissions nor public objects. */
 export const FOR_WHOLE_KEYS = { isWhole: true, without: "bucket" } as const;
 
+export const READING_BLOBS = { action: "cask:ReadBlob", bucket: null } as const;
+
 /** Deleted objects and noncurrent versions are never public. */
 export const NEVER_PUBLIC = { without: "everybody" } as const;
 

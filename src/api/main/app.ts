@@ -1,24 +1,19 @@
 import express, { type Express, type NextFunction, type Request, type Response } from "express";
 import { CaskError } from "../../core/errors.ts";
 import { answerError, pageRoutes } from "../console/routes.ts";
+import { expressPath } from "../schemas/routes.ts";
 import type { MainPortContexts } from "../serving/context.ts";
-import { publicRoutes } from "./blobs/blobs.ts";
-import { localRoutes } from "./nodes/routes.ts";
+import { shareBlob } from "./blob-links.ts";
 import { backupRoutes } from "./operators/backup.ts";
 import { adminRoutes } from "./operators/routes.ts";
 
-/** Creates the app with all routes. request-handler.ts answers the most frequent ones before express sees them. */
-export function createApp({ blobs, peers, operators, pages }: MainPortContexts): Express {
+/** Creates the app for operators and browsers. It gets the requests that `request-handler.ts` has no handler for. */
+export function createApp({ blobs, operators, pages }: MainPortContexts): Express {
   const app = express();
   app.disable("x-powered-by");
   app.disable("etag"); // blob responses set their own, made from the key
-  app.use(
-    publicRoutes(blobs),
-    localRoutes(peers),
-    adminRoutes(operators),
-    backupRoutes(operators, blobs),
-    pageRoutes(pages),
-  );
+  app.use(adminRoutes(operators), backupRoutes(operators, blobs), pageRoutes(pages));
+  app.get(expressPath("share"), (req, res) => shareBlob(blobs, req, res));
   app.get("/favicon.ico", (_req, res) => void res.status(204).end());
   app.use(refuse);
   app.use((error: unknown, req: Request, res: Response, _next: NextFunction) => {

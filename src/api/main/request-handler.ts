@@ -12,8 +12,6 @@ import { type FastPathSource, FETCH } from "../http/transfer/fast-path.ts";
 import { noteWork, openAccount, type Sender } from "../http/transfer/request-memory.ts";
 import { wantsPage } from "../http/transfer/responses.ts";
 import {
-  BLOB_PATH,
-  BLOB_ROUTES,
   CLIENT_ROUTES,
   FILES_PATH,
   methodsOf,
@@ -23,68 +21,31 @@ import {
   type Route,
   routeAt,
 } from "../schemas/routes.ts";
-import type { BaseContext, BlobContext, ConsoleContext, MainPortContexts, PeerContext } from "../serving/context.ts";
+import type { BlobContext } from "../serving/blob-context.ts";
+import type { BaseContext, ConsoleContext, MainPortContexts } from "../serving/context.ts";
+import { type Handlers, handlerFor } from "../serving/handlers.ts";
 import { countUpload, measure } from "../serving/measure.ts";
 import { createApp } from "./app.ts";
-import { getBlob, putBlob } from "./blobs/blobs.ts";
+import { admitByLink } from "./blob-links.ts";
+import { blobRoutes } from "./blobs/blobs.ts";
 import { canonicalizeBlobPath } from "./blobs/go-paths.ts";
 import { mayServeAtOnce } from "./blobs/public-content.ts";
-import { admitByLink } from "./blobs/share.ts";
-import { fetchBatch, putBatch } from "./nodes/batches.ts";
-import { getLocal } from "./nodes/get-replica.ts";
-import { answerAnnouncement, deleteLocal, guard, putLocal } from "./nodes/routes.ts";
+import { replicaRoutes } from "./nodes/routes.ts";
 import { answerCache, cacheError } from "./objects/cache.ts";
+import { memberRoutes } from "./objects/member-routes.ts";
 import { answerObjects, answerPublic } from "./objects/objects.ts";
 
-type Answer<Context = MainPortContexts> = (
-  context: Context,
-  req: IncomingMessage,
-  res: ServerResponse,
-  key: Key,
-) => Promise<void>;
-
-const OBJECT_APIS: Readonly<Record<string, Answer | undefined>> = {
-  files: ({ files }, req, res) => answerObjects(files, req, res),
-  cache: ({ files }, req, res) => answerCache(files, req, res),
-};
-
-/** Requests for the blob whose key is in the path. */
-const BLOBS: Readonly<Record<string, Answer | undefined>> = {
-  "GET file": ({ blobs }, req, res, key) => getBlob(blobs, req, res, key),
-  "HEAD file": ({ blobs }, req, res, key) => getBlob(blobs, req, res, key),
-  "PUT file": ({ blobs }, req, res, key) => putBlob(blobs, req, res, key),
-  "GET local": guarded(getLocal),
-  "HEAD local": guarded(getLocal),
-  "PUT local": guarded(putLocal),
-  "DELETE local": guarded(deleteLocal),
-};
-
-/** Requests with blobs in the body, and the announcement that follows each upload of an object. */
-const POSTS: Readonly<Record<string, Answer | undefined>> = {
-  "/": ({ blobs }, req, res) => putBlob(blobs, req, res),
-  [PATH.batch]: guarded(putBatch),
-  [PATH.fetch]: guarded(fetchBatch),
-  [PATH.announce]: async ({ peers }, req, res) => {
-    guard(peers, req, res);
-    return answerAnnouncement(peers, req, res);
-  },
-};
-
-function guarded(answer: Answer<PeerContext>): Answer {
-  return async ({ peers, blobs }, req, res, key) => {
-    guard(peers, req, res);
-    blobs.foreground.noteTransfer();
-    return answer(peers, req, res, key);
-  };
-}
-
 /**
- * Requests for blobs bypass express, which would take most of the time of a small response. express has the same routes
- * and handlers, for every other spelling.
+ * Finds the route of each request on the main port, and authorizes it. Blobs, objects and other nodes have handlers of
+ * their own, and express serves the rest. `answersInstead` may take a request that has no such handler.
  */
-export function createRequestHandler(contexts: MainPortContexts): RequestListener {
-  const port = { contexts, app: createApp(contexts) };
+export function createRequestHandler(
+  contexts: MainPortContexts,
+  answersInstead: Interceptor = () => false,
+): RequestListener {
   const { files: context } = contexts;
+  const handlers = { ...blobRoutes(contexts.blobs), ...replicaRoutes(contexts.peers), ...memberRoutes(contexts.peers) };
+  const port = { contexts, handlers, answersInstead, app: createApp(contexts) };
   return (req, res) => {
     if (req.method === "GET" || req.method === "HEAD") canonicalizeBlobPath(req);
     const preparing = prepare(context, req);
@@ -98,8 +59,13 @@ export function createRequestHandler(contexts: MainPortContexts): RequestListene
   };
 }
 
+/** Returns whether it has answered the request. */
+type Interceptor = (req: IncomingMessage, res: ServerResponse) => boolean;
+
 interface MainPort {
   readonly contexts: MainPortContexts;
+  readonly handlers: Handlers;
+  readonly answersInstead: Interceptor;
   readonly app: RequestListener;
 }
 
@@ -126,27 +92,30 @@ function prepare(context: MainPortContexts["files"], req: IncomingMessage): Prom
 }
 
 /** `doubt` is the error if `prepare` has failed. */
-function handle({ contexts, app }: MainPort, req: IncomingMessage, res: ServerResponse, doubt?: unknown): void {
+function handle(port: MainPort, req: IncomingMessage, res: ServerResponse, doubt?: unknown): void {
+  const { contexts } = port;
   const { files: context } = contexts;
-  const url = req.url as string;
-  const [, blobRoute, key] = BLOB_PATH.exec(url) ?? [];
-  const found = blobRoute ? BLOB_ROUTES.get(blobRoute) : routeAt(pathOf(req));
+  const found = routeAt(pathOf(req));
+  const handler = found && handlerFor(port.handlers, found, req);
+  if (!handler && port.answersInstead(req, res)) return;
+
   const route = found?.name ?? "other";
   measure(context, route, req, res);
   openAccount(req, res, () => senderOf(contexts, req));
   // A download replaces this. Blobs by hash are left out only because a header that is set early slows their responses.
-  if (!blobRoute) res.setHeader("cache-control", "no-store");
+  const isOfBlob = route === "file" || route === "local";
+  if (!isOfBlob) res.setHeader("cache-control", "no-store");
   const fail = (error: unknown) => {
-    if (/[?&]signature=/.test(url)) sendLinkRefusal(context, res, error);
+    if (/[?&]signature=/.test(req.url as string)) sendLinkRefusal(context, res, error);
     else sendRefusal(context, res, route === "cache" ? cacheError(req, error, context.log) : error);
   };
   if (!authorize(contexts, { req, res, found, route, fail }, doubt)) return;
 
-  const posted = req.method === "POST" ? POSTS[url] : undefined;
-  const answer = OBJECT_APIS[route] ?? (blobRoute ? BLOBS[`${req.method} ${blobRoute}`] : posted);
   if (found && needOf(found, req) === undefined) answerOtherMethod(found, req, res, fail);
-  else if (answer) noteWork(req, answer(contexts, req, res, key as Key).catch(fail));
-  else app(req, res);
+  else if (handler) noteWork(req, handler(req, res).catch(fail));
+  else if (route === "files") noteWork(req, answerObjects(context, req, res).catch(fail));
+  else if (route === "cache") noteWork(req, answerCache(context, req, res).catch(fail));
+  else port.app(req, res);
 }
 
 /** A secret in the body does not count, because the body is charged before it is read. */
@@ -218,14 +187,14 @@ function opensDashboardWithKey({ access }: BaseContext, req: IncomingMessage): b
 }
 
 /** Returns the bytes that the fast path may send. If `getBlob` may refuse them, null hands the request to it. */
-function servableBytes(context: BaseContext, key: Key, opened: OpenedWhole | null): Buffer | null {
+function servableBytes(context: BlobContext, key: Key, opened: OpenedWhole | null): Buffer | null {
   if (opened && mayServeAtOnce(context, key, opened.bytes)) return opened.bytes;
   if (opened) closeOpened(opened);
   return null;
 }
 
 /** The socket fast path answers GET requests for small blobs before node:http parses them. */
-export function fastPathOf(context: BlobContext): ServerOptions["fastPath"] {
+export function fastPathOf(context: MainPortContexts["blobs"]): ServerOptions["fastPath"] {
   const { get, fates, foreground, metrics, traffic, writeTimeoutMs, access } = context;
   // The fast path checks no credentials, so it needs public access. That is checked again for each request, because
   // access keys may change.

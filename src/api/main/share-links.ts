@@ -11,9 +11,6 @@ import type { BaseContext } from "../serving/context.ts";
 
 const LINK_MAX_DAYS = 365;
 
-/** No cache may serve a download after its link has expired, and a page must not pass the link on. */
-export const LINK_HEADERS = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };
-
 /** What a link gives access to. */
 export interface LinkTarget {
   /** What the signing key must still be allowed whenever the link is used. */

@@ -9,7 +9,8 @@ import { isVersioned } from "../../model/metadata/store/versions/versioning.ts";
 import type { ContentObserver } from "../../model/objects/new-object.ts";
 import { copyAs, onlyAdds } from "../access/add-only.ts";
 import { mayCopyTags, tagsForCopy } from "../access/copies.ts";
-import { checkNow, needsContent, validatorsOf } from "../http/transfer/preconditions.ts";
+import { needsContent } from "../http/transfer/preconditions.ts";
+import { checkNow, validatorsOf } from "../serving/write-conditions.ts";
 import {
   CUSTOMER_KEY_HEADERS,
   confirmEncryption,

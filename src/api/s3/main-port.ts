@@ -1,4 +1,4 @@
-import type { IncomingMessage, RequestListener } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { pathOf, routeAt } from "../schemas/routes.ts";
 import type { S3Context } from "../serving/context.ts";
 import { measure } from "../serving/measure.ts";
@@ -9,25 +9,21 @@ import { answerMainPortProbe } from "./probes.ts";
 
 /**
  * Answers what arrives at the main port but was written for another: health checks, MinIO's links, and misdirected
- * clients.
+ * clients. Returns false for all other requests.
  */
-export function withS3Answers(
+export function answerMisdirected(
   context: S3Context,
   s3Port: number | undefined,
-  handler: RequestListener,
-): RequestListener {
-  return (req, res) => {
-    if (answerMainPortProbe(context, req, res)) return;
-    const location = locationOfConsoleLink(req, s3Port);
-    if (location !== null) {
-      measure(context, "other", req, res);
-      res.writeHead(302, { location, "content-length": 0 }).end();
-      return;
-    }
-    if (!isFromS3Client(req)) return handler(req, res);
-    measure(context, "other", req, res);
-    sendS3Error(context, req, res, invalidArgument(`this is the main port. ${directionsTo(s3Port)}`));
-  };
+  req: IncomingMessage,
+  res: ServerResponse,
+): boolean {
+  if (answerMainPortProbe(context, req, res)) return true;
+  const location = locationOfConsoleLink(req, s3Port);
+  if (location === null && !isFromS3Client(req)) return false;
+  measure(context, "other", req, res);
+  if (location !== null) res.writeHead(302, { location, "content-length": 0 }).end();
+  else sendS3Error(context, req, res, invalidArgument(`this is the main port. ${directionsTo(s3Port)}`));
+  return true;
 }
 
 function directionsTo(s3Port: number | undefined): string {

@@ -3,8 +3,8 @@ import { etagOf, type ObjectVersion } from "../../model/metadata/object-version.
 import type { Expected } from "../../model/objects/conditional-writes.ts";
 import type { NewObject } from "../../model/objects/new-object.ts";
 import { putAs, type Uploader } from "../access/add-only.ts";
-import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
+import { expectedBy } from "../serving/write-conditions.ts";
 import { aclIn } from "./attributes/acl.ts";
 import { confirmEncryption, encryptionIn, kmsHeadersIn, unlocked } from "./attributes/encryption.ts";
 import { storageClassIn } from "./attributes/storage-class.ts";

@@ -1,12 +1,12 @@
 import type { Key } from "../../core/key.ts";
 import type { PublicFolder } from "../../core/public-folders.ts";
 import type { JournalSummary } from "../../dht/blobs/upload-journal.ts";
-import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
-import type { Vector } from "../../dht/peer/replication-protocol.ts";
 import type { Lack } from "../../dht/repair/loss-search.ts";
 import type { BucketSettings } from "../../model/buckets/settings.ts";
 import type { Removals, SealedKey, SealedPolicy } from "../../model/iam/iam-records.ts";
 import type { Acl } from "../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../model/metadata/protocol/metadata-protocol.ts";
+import type { Vector } from "../../model/metadata/protocol/replication-protocol.ts";
 import type { ParsedRow } from "../../model/metadata/store/format/stored-row.ts";
 import type { RestoredMarker, RestoredObject, RestoredVersion } from "../../model/objects/restore.ts";
 import type { LostBlob } from "../../model/objects/standalone/lost-blobs.ts";
@@ -104,8 +104,6 @@ export interface ClusterState {
   readonly has_seen_key?: boolean | undefined;
   /** Whether identities of an OIDC provider can get the stored policies. */
   readonly has_web_identities: boolean;
-  /** Nothing reads this, but the CLI of 0.10 refuses `--rollback-access` without it. */
-  readonly first_restored_state: null;
   /** Only with `?position=`: whether the cluster has all changes up to that position. */
   readonly has_position?: boolean;
   /** Only with `?removals`, and never from 0.11. */
@@ -135,6 +133,4 @@ export type LostLine =
 export interface MissingBlobsAnswer {
   /** The hashes that an operator has deleted, or whose loss is accepted. A backup keeps all others. */
   readonly given_up: readonly Key[];
-  /** Those of them that a clean-up has deleted. */
-  readonly collected?: readonly Key[];
 }

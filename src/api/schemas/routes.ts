@@ -139,12 +139,6 @@ function spelled(path: string, parameter: string): string {
   return path.replace(/(?<=.)\/$/, "").replaceAll(/<(\w+)>/g, parameter);
 }
 
-/** Matches a blob's path only in its canonical spelling. express handles all others. */
-export const BLOB_PATH = /^\/(file|local)\/(sha1:[0-9a-f]{40})\/?$/;
-
-/** The routes of `BLOB_PATH`, found faster than with `routeAt`. */
-export const BLOB_ROUTES = new Map(["file", "local"].map((name) => [name, ROUTES.findLast((r) => r.name === name)]));
-
 /** Requests from clients. Background work waits while there are any. */
 export const CLIENT_ROUTES = new Set([
   "root",

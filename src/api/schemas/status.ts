@@ -1,8 +1,8 @@
 import type { BlobTotals } from "../../dht/blobs/counter.ts";
-import type { ReportedNotice } from "../../dht/peer/overview-protocol.ts";
 import type { Remains } from "../../model/metadata/store/versions/erasure.ts";
 import type { PurgeStatus } from "../../model/objects/gc/erasure.ts";
 import type { ContinuousBackupStatus } from "./continuous-backup.ts";
+import type { ReportedNotice } from "./overview.ts";
 
 export interface ListedNode {
   readonly uuid: string;

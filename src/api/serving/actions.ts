@@ -10,11 +10,24 @@ import type { Clock } from "../../core/async/clock.ts";
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError } from "../../core/errors.ts";
+import { PEER_ASK_TIMEOUT_MS } from "../../core/limits.ts";
 import type { Random } from "../../core/random.ts";
 import type { Cluster } from "../../dht/cluster/cluster.ts";
-import type { ActionState } from "../../dht/peer/peer.ts";
+import type { Message } from "../../dht/peer/messages.ts";
+import { PATH } from "../../dht/peer/protocol.ts";
 import type { Access } from "../access/access.ts";
 import { STATUS_OF_CODE } from "../http/transfer/responses.ts";
+
+/** An action is `unknown` to a node that has not seen it, or on which it has failed. */
+export type ActionState = "done" | "running" | "unknown";
+
+/** Asks whether another node has carried out an action. */
+export const ACTION_MESSAGE: Message<{ readonly digest: string }, ActionState> = {
+  path: PATH.action,
+  parseRequest: (json) => ({ digest: String(json["digest"]) }),
+  parseAnswer: ({ state }) => (state === "done" || state === "running" ? state : "unknown"),
+  stallMs: PEER_ASK_TIMEOUT_MS,
+};
 
 /** A node remembers so many of the latest actions, which takes about 1 MiB. */
 export const REMEMBERED_MAX_COUNT = 10_000;
@@ -89,7 +102,7 @@ export class Actions {
     while (clock.nowMs() < deadlineMs) {
       const liveNodes = cluster.view().nodes.filter(({ live }) => live);
       const states = await Promise.all(
-        liveNodes.map(({ peer }) => peer.askAboutAction?.(digest).catch(() => "unknown")),
+        liveNodes.map(({ peer }) => peer.member?.ask(ACTION_MESSAGE, { digest }).catch(() => "unknown")),
       );
       if (states.includes("done")) return true;
       if (!states.includes("running")) return false;

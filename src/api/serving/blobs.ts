@@ -1,12 +1,11 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { type PutResult, tooFewReplicas } from "../../dht/blobs/put.ts";
 import { askEverybody } from "../../dht/blobs/search.ts";
 import { logUnavailable } from "../http/transfer/responses.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
 import { uploadOf } from "../http/transfer/upload.ts";
-import type { BlobContext } from "./context.ts";
+import type { BlobContext } from "./blob-context.ts";
 import { countUpload } from "./measure.ts";
 
 export async function store(
@@ -16,19 +15,11 @@ export async function store(
   named?: Key,
   { isRestored = false } = {},
 ): Promise<PutResult> {
-  const { keySelector } = context.objects;
-  // A restored blob was plaintext before the loss too, so only an explicit CASK_ENCRYPT_ALL keeps it out.
-  if (isRestored ? keySelector.clusterEncryptsAll : keySelector.refusesBlobs) {
-    throw new CaskError(
-      "BAD_REQUEST",
-      "this cluster has a master key, but a blob stored by hash can't be encrypted. Store it in a bucket, " +
-        "or allow blobs as plaintext with CASK_ENCRYPT_ALL=false on all nodes",
-    );
-  }
+  context.rules.assertUploadAllowed(isRestored);
   const upload = await uploadOf(req, context, named);
   const storing = context.put.put(upload, closeSignal(res));
   const result = await countUpload(context, storing, ({ success }) => (success ? "success" : "too_few_copies"));
-  if (result.success) await context.lostBlobs.noteWitnessed([result.key]);
+  if (result.success) await context.rules.noteStored(result.key);
   else logUnavailable(context.log, tooFewReplicas(result).message);
   return result;
 }

@@ -1,14 +1,11 @@
 import type { X509Certificate } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Clock } from "../../core/async/clock.ts";
 import type { Worker } from "../../core/async/worker.ts";
-import type { Key } from "../../core/key.ts";
-import type { Logger, LogRing } from "../../core/log.ts";
+import type { LogRing } from "../../core/log.ts";
 import type { Random } from "../../core/random.ts";
 import type { BlobCounter } from "../../dht/blobs/counter.ts";
 import type { Get } from "../../dht/blobs/get.ts";
 import type { BlobListing } from "../../dht/blobs/listing.ts";
-import type { OwnSample } from "../../dht/blobs/own-sample.ts";
 import type { Put } from "../../dht/blobs/put.ts";
 import type { Twins } from "../../dht/blobs/twins.ts";
 import type { UploadJournal } from "../../dht/blobs/upload-journal.ts";
@@ -21,16 +18,11 @@ import type { Join } from "../../dht/cluster/join.ts";
 import type { Placements } from "../../dht/cluster/placements.ts";
 import type { GossipStatus } from "../../dht/gossip/gossip.ts";
 import type { AntiEntropy } from "../../dht/repair/anti-entropy.ts";
-import type { ForegroundLoad } from "../../dht/repair/foreground-load.ts";
-import type { LostFiles } from "../../dht/repair/lost-files.ts";
 import type { ReplicaGaps } from "../../dht/repair/replica-gaps.ts";
-import type { BlobFates } from "../../dht/replica/blob-fates.ts";
 import type { LocalPeer } from "../../dht/replica/local-peer.ts";
-import type { VouchServer } from "../../dht/replica/vouch-server.ts";
 import type { WriteState } from "../../dht/replica/write-state.ts";
 import type { Backend } from "../../dht/storage/backend.ts";
 import type { BlobCache } from "../../dht/storage/blob-cache.ts";
-import type { SiblingDrives } from "../../dht/storage/disk/sibling-drive.ts";
 import type { S3Figures } from "../../dht/storage/s3/usage.ts";
 import type { StoredKeys } from "../../model/iam/stored-keys.ts";
 import type { StoredPolicies } from "../../model/iam/stored-policies.ts";
@@ -48,11 +40,11 @@ import type { Orphans } from "../../model/objects/gc/orphans.ts";
 import type { MultipartUploads } from "../../model/objects/multipart/multipart-uploads.ts";
 import type { Objects } from "../../model/objects/objects.ts";
 import type { BlobVerifier } from "../../model/objects/standalone/blob-verifier.ts";
-import type { BlobReads } from "../../model/objects/standalone/clean-up/blob-reads.ts";
 import type { CleanUpCoordinator } from "../../model/objects/standalone/clean-up/coordinator.ts";
 import type { Participant } from "../../model/objects/standalone/clean-up/participant.ts";
 import type { LostBlobs } from "../../model/objects/standalone/lost-blobs.ts";
 import type { UniqueObjects } from "../../model/objects/unique-objects.ts";
+import type { LostFiles } from "../../model/objects/verify/lost-files.ts";
 import type { Verifier } from "../../model/objects/verify/verifier.ts";
 import type { IndexStatus } from "../../model/sql-index/sql-index.ts";
 import type { Access } from "../access/access.ts";
@@ -68,8 +60,7 @@ import type { ContinuousBackupStatus } from "../schemas/continuous-backup.ts";
 import type { Actions } from "./actions.ts";
 import type { AuditFile } from "./audit/audit-file.ts";
 import type { BackupSeals } from "./backup-seals.ts";
-import type { Metrics } from "./metrics.ts";
-import type { Traffic } from "./traffic.ts";
+import type { BlobContext, PeerContext, RequestContext } from "./blob-context.ts";
 
 /** One request for objects on the main port or the Cockatiel port. */
 export interface ObjectExchange {
@@ -103,18 +94,10 @@ export interface MetricsExtension {
   furtherMetrics(): Promise<string>;
 }
 
-/** What every API gets. Each extends it with its own dependencies, which `node/contexts.ts` supplies. */
-export interface BaseContext {
+/** What the APIs above the blobs get. Each extends it with its own dependencies, which `node/contexts.ts` supplies. */
+export interface BaseContext extends RequestContext {
   readonly objects: Objects;
   readonly access: Access;
-  readonly metrics: Metrics;
-  readonly foreground: ForegroundLoad;
-  readonly traffic: Traffic;
-  readonly readTimeoutMs: number;
-  readonly writeTimeoutMs: number;
-  readonly maxUploadBytes: number;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** The S3 port, including STS and `mc admin`. */
@@ -155,16 +138,6 @@ export interface S3Context extends BaseContext {
   readonly mainPort: () => number;
 }
 
-/** Routes that address blobs by their hash. */
-export interface BlobContext extends BaseContext {
-  readonly cluster: Cluster;
-  readonly get: Get;
-  readonly put: Put;
-  readonly fates: BlobFates;
-  readonly blobReads: Pick<BlobReads, "note">;
-  readonly lostBlobs: Pick<LostBlobs, "noteWitnessed">;
-}
-
 /** Any route that can answer a browser with a console page. */
 export interface PageContext extends BaseContext {
   readonly actions: Actions;
@@ -197,20 +170,9 @@ export interface ConsoleContext extends PageContext, BlobContext {
   readonly logRing: Pick<LogRing, "lines">;
 }
 
-/** `/local/`, which only other nodes call. */
-export interface PeerContext extends BaseContext {
+/** What other nodes ask about metadata, clean-ups and health. */
+export interface MemberContext extends PeerContext, BaseContext {
   readonly actions: Pick<Actions, "stateOf">;
-  readonly cluster: Cluster;
-  readonly placements: Placements;
-  readonly secrets: SecretCheck;
-  readonly backend: Pick<Backend, "stage" | "store">;
-  readonly writes: WriteState;
-  readonly localPeer: LocalPeer;
-  readonly ownSample: Pick<OwnSample, "answer">;
-  readonly siblingDrives: SiblingDrives;
-  readonly removeReplica: (key: Key) => Promise<void>;
-  readonly journal: UploadJournal;
-  readonly vouchServer: VouchServer;
   readonly cleanUp: Pick<Participant, "answer">;
   readonly exchange: Pick<Exchange, "answerFetch" | "answerAnnouncement">;
   readonly decider: Pick<Decider, "decide">;
@@ -295,10 +257,10 @@ export interface StatusContext extends BaseContext {
 
 /** The APIs that share the main port. Only its router sees all of them. */
 export interface MainPortContexts {
-  readonly blobs: BlobContext;
+  readonly blobs: BlobContext & BaseContext;
   readonly files: ObjectApiContext;
   readonly pages: ConsoleContext;
-  readonly peers: PeerContext;
+  readonly peers: MemberContext;
   readonly operators: OperatorContext;
   readonly browsers: BrowserCheck;
 }

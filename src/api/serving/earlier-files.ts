@@ -9,10 +9,10 @@ import { restorable } from "../access/copies.ts";
 import { isAdministrator } from "../access/history-access.ts";
 import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { parseDate } from "../http/transfer/dates.ts";
-import { expectedBy } from "../http/transfer/preconditions.ts";
 import { closeSignal } from "../http/transfer/serve-content.ts";
 import { AS_OF } from "../schemas/files.ts";
 import type { ObjectApiContext, ObjectExchange } from "./context.ts";
+import { expectedBy } from "./write-conditions.ts";
 
 /** Throws unless the request may read the object's earlier versions and overwrite it. */
 export function checkRestoring(

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError, type ErrorCode } from "../../core/errors.ts";
 import { STATUS_OF_CODE } from "../http/transfer/responses.ts";
 import { CLIENT_ROUTES } from "../schemas/routes.ts";
-import type { BaseContext } from "./context.ts";
+import type { RequestContext } from "./blob-context.ts";
 
 const METHODS = new Set(["DELETE", "GET", "HEAD", "POST", "PUT"]);
 
@@ -10,7 +10,7 @@ const OF_OTHER_NODES: ReadonlySet<ErrorCode> = new Set(["TOO_FEW_COPIES", "DONT_
 
 /** Records a request in the metrics. `route` must come from a fixed list, because it becomes a label. */
 export function measure(
-  { metrics, clock, foreground, traffic }: BaseContext,
+  { metrics, clock, foreground, traffic }: RequestContext,
   route: string,
   req: IncomingMessage,
   res: ServerResponse,
@@ -38,7 +38,7 @@ type UploadResult = "success" | "too_few_copies" | "refused";
  * null for what is not counted.
  */
 export async function countUpload<T>(
-  { metrics }: Pick<BaseContext, "metrics">,
+  { metrics }: Pick<RequestContext, "metrics">,
   upload: Promise<T>,
   resultOf: (value: T) => UploadResult | null = () => "success",
 ): Promise<T> {

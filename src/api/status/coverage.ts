@@ -1,4 +1,4 @@
-import type { NodeHealth } from "../../dht/peer/overview-protocol.ts";
+import type { NodeHealth } from "../schemas/overview.ts";
 import type { NodeState } from "./impact.ts";
 
 /** A node's ages, which it measured at some moment between the two times on this node's clock. */

@@ -1,4 +1,4 @@
-import type { Condition } from "../../dht/peer/overview-protocol.ts";
+import type { Condition } from "../schemas/overview.ts";
 import type { StatusContext } from "../serving/context.ts";
 import type { Status } from "./status.ts";
 

@@ -1,6 +1,6 @@
 import { formatCount } from "../../core/format.ts";
 import { quoted } from "../../core/printable.ts";
-import type { Condition, NodeHealth, NodeOverview } from "../../dht/peer/overview-protocol.ts";
+import type { Condition, NodeHealth, NodeOverview } from "../schemas/overview.ts";
 import type { StatusContext } from "../serving/context.ts";
 import { outOfServiceConditions, unreadyConditions } from "./readiness.ts";
 import { ownSpace } from "./space.ts";

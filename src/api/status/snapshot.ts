@@ -1,9 +1,9 @@
 import { CaskError } from "../../core/errors.ts";
 import type { BlobTotals } from "../../dht/blobs/counter.ts";
-import type { NodeOverview, OverviewRequest } from "../../dht/peer/overview-protocol.ts";
 import { DISK_STALL_MS } from "../../dht/replica/write-state.ts";
 import type { BucketTotals } from "../../model/metadata/store/lists.ts";
 import type { EndedTotals } from "../../model/metadata/store/versions/space.ts";
+import type { NodeOverview, OverviewRequest } from "../schemas/overview.ts";
 import type { ClusterSpace } from "../schemas/status.ts";
 import type { StatusContext } from "../serving/context.ts";
 import type { Traffic } from "../serving/traffic.ts";

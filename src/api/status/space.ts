@@ -1,7 +1,7 @@
 import { roomFor } from "../../core/space-policy.ts";
-import type { NodeSpace } from "../../dht/peer/overview-protocol.ts";
 import type { BucketTotals } from "../../model/metadata/store/lists.ts";
 import type { EndedTotals } from "../../model/metadata/store/versions/space.ts";
+import type { NodeSpace } from "../schemas/overview.ts";
 import type { StatusContext } from "../serving/context.ts";
 
 /** The sizes of all objects in the cluster, without replicas. */

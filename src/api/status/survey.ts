@@ -1,9 +1,10 @@
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError, PeerRefusal } from "../../core/errors.ts";
 import type { ViewNode } from "../../dht/cluster/cluster-view.ts";
-import type { NodeOverview, NodeReport, OverviewRequest } from "../../dht/peer/overview-protocol.ts";
 import type { NodeInfo } from "../../dht/peer/protocol.ts";
 import { failureDomainOf } from "../../dht/placement/failure-domains.ts";
+import type { NodeOverview, NodeReport, OverviewRequest } from "../schemas/overview.ts";
+import { OVERVIEW_MESSAGE } from "../schemas/overview.ts";
 import type { StatusContext } from "../serving/context.ts";
 import { auditStateOf, type Cutoff, coverageOf, type TimedAges } from "./coverage.ts";
 import type { ClusterState, NodeState } from "./impact.ts";
@@ -125,7 +126,7 @@ function sendRequest(context: StatusContext, uuid: string, request: OverviewRequ
   const { cluster, log } = context;
   if (uuid === cluster.uuid) followRequest(context, request);
   const member = cluster.view().node(uuid)?.peer.member;
-  member?.overview(undefined, request).catch((error: unknown) => {
+  member?.ask(OVERVIEW_MESSAGE, request).catch((error: unknown) => {
     log.debug({ err: error }, `could not ask ${uuid} to check its replicas`);
   });
 }
@@ -170,7 +171,7 @@ async function ask({ clock, log }: StatusContext, { uuid, live, peer }: ViewNode
   const late = () => new CaskError("PEER_SLOW", `no overview within ${ASK_TIMEOUT_MS} ms`);
   try {
     const askedMs = clock.nowMs();
-    const overview = await withTimeout(clock, ASK_TIMEOUT_MS, peer.member.overview(), late);
+    const overview = await withTimeout(clock, ASK_TIMEOUT_MS, peer.member.ask(OVERVIEW_MESSAGE, {}), late);
     return [{ uuid, overview, askedMs, answeredMs: clock.nowMs() }];
   } catch (error) {
     log.debug({ err: error }, `got no overview from ${uuid}`);

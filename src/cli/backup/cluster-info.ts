@@ -4,8 +4,8 @@ import type { Cask } from "../../client/cask-on-node.ts";
 import type { Clock } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
 import { OLDEST_SUPPORTED_VERSION } from "../../core/supported-versions.ts";
-import type { Vector } from "../../dht/peer/replication-protocol.ts";
 import type { Removals } from "../../model/iam/iam-records.ts";
+import type { Vector } from "../../model/metadata/protocol/replication-protocol.ts";
 
 export interface ClusterInfo {
   /** A clock with the cluster's time of day, because this machine's may be wrong. */

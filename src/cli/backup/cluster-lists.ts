@@ -12,8 +12,8 @@ import { retry } from "../../core/async/retry.ts";
 import { asCaskError, CaskError, messageOf } from "../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../core/key.ts";
 import { linesOf } from "../../dht/peer/lines.ts";
-import type { Vector } from "../../dht/peer/replication-protocol.ts";
 import { KeyTable } from "../../dht/storage/key-table.ts";
+import type { Vector } from "../../model/metadata/protocol/replication-protocol.ts";
 import type { LostBlob } from "../../model/objects/standalone/lost-blobs.ts";
 import { BLOB_LISTS } from "./changes/blob-lists.ts";
 import { decodeListed, type Listed } from "./listing.ts";
@@ -158,10 +158,7 @@ export interface Losses {
  */
 export async function* requestMetadata(cask: Cask, since?: Vector): AsyncGenerator<Listed> {
   const scope = since ? `since=${encodeURIComponent(JSON.stringify(since))}` : "position";
-  for await (const line of requestList<BackupLine>(
-    cask,
-    `${pathTo("backup")}?versions&bans&encrypted&rewritten&${scope}`,
-  )) {
+  for await (const line of requestList<BackupLine>(cask, `${pathTo("backup")}?versions&bans&${scope}`)) {
     const listed = decodeListed(line);
     if (listed) yield listed;
   }

@@ -4,10 +4,10 @@
  */
 
 import type { PublicFolder } from "../../core/public-folders.ts";
-import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
 import type { BucketSettings } from "../../model/buckets/settings.ts";
 import type { SealedKey, SealedPolicy } from "../../model/iam/iam-records.ts";
 import type { Lock } from "../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../model/metadata/protocol/metadata-protocol.ts";
 import type { Placement } from "../../model/metadata/store/versions/placing.ts";
 import type { RestoredMarker, RestoredObject } from "../../model/objects/restore.ts";
 

@@ -1,4 +1,4 @@
-import type { Vector } from "../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../../model/metadata/protocol/replication-protocol.ts";
 import { EXTENSION, readLines, writeLines } from "./line-file.ts";
 import { isVersion, type Saved } from "./lines.ts";
 import type { Target } from "./targets/target.ts";

@@ -5,7 +5,7 @@ import { pathTo } from "../../api/schemas/routes.ts";
 import type { NodeStatus } from "../../api/schemas/status.ts";
 import type { Cask } from "../../client/cask-on-node.ts";
 import { SystemClock } from "../../core/async/clock.ts";
-import { CaskError, hasCode, messageOf } from "../../core/errors.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
 import { formatCount } from "../../core/format.ts";
 import {
   digestOfPlace,
@@ -24,8 +24,7 @@ const NOTE_AFTER_MS = 3_000;
 /** The nodes go on by themselves afterwards. */
 const WAIT_MAX_MS = 60_000;
 
-const LATER =
-  'Each node finishes while it runs, but one of version 0.10 only after its upgrade. "cask status" shows what remains';
+const LATER = 'Each node finishes while it runs. "cask status" shows what remains';
 
 const UNFINISHED_UPLOAD =
   "NOT erased: the parts of an unfinished multipart upload. Complete or abort it with an S3 client, and purge again";
@@ -122,15 +121,9 @@ function describeScope(place: Place): string {
   return `the deleted and overwritten versions ${isPrefix(place) ? "under" : "of"} ${formatPlace(place)}`;
 }
 
-async function requestPurge(cask: Cask, place: Place): Promise<PurgeAnswer> {
+function requestPurge(cask: Cask, place: Place): Promise<PurgeAnswer> {
   const path = `${pathTo("buckets")}?deleted&place=${encodeURIComponent(formatPlace(place))}`;
-  try {
-    return await cask.requests.json<PurgeAnswer>(path, { method: "DELETE" });
-  } catch (error) {
-    // A node of 0.10 refuses any further parameter with these words.
-    if (!hasCode(error, "BAD_REQUEST") || !error.message.includes("supports only ?deleted, which")) throw error;
-    throw new CaskError("NOT_BUILT", "nothing was purged, because the node can't purge one place: upgrade all nodes");
-  }
+  return cask.requests.json<PurgeAnswer>(path, { method: "DELETE" });
 }
 
 function describeOutcome(

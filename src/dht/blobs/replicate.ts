@@ -5,14 +5,14 @@ import { BATCHED_BLOB_MAX_BYTES, PEER_SYNC_MIN_BYTES_PER_MS } from "../../core/l
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { SlowPeers, Timing } from "../cluster/slow-peers.ts";
 import type { BlobSource, PutReceipt } from "../peer/peer.ts";
-import { failureDomainOf, zoneOf } from "../placement/failure-domains.ts";
+import { zoneOf } from "../placement/failure-domains.ts";
 import { meetsQuorum, spansEnoughZones, type WriteQuorum, writeQuorumOf } from "../placement/write-quorum.ts";
 import type { InTransit } from "../replica/in-transit.ts";
 import type { StagedUpload } from "../replica/staged-upload.ts";
 import { isSmall } from "../replica/verify.ts";
 import type { SiblingDrives } from "../storage/disk/sibling-drive.ts";
-import { HashCheck } from "./hash-check.ts";
 import type { LateUploads } from "./late-uploads.ts";
+import { type PaceHints, PeerPace } from "./peer-pace.ts";
 import type { FailedUpload } from "./twins.ts";
 
 /** If a replica is not durable after this time, plus an allowance for its transfer, another one is started. */
@@ -52,9 +52,6 @@ const SPARE_REPLICAS_WAIT_MS = 250;
 /** An upload that has its quorum waits only this long for nodes that are known to be busy. */
 const BUSY_NODES_WAIT_MS = 20;
 
-/** If gossip reports too few live nodes, other nodes that have answered within this time get replicas, too. */
-const HEARD_LATELY_MS = 2_000;
-
 /** A node that answers with one of these has not stored the upload. */
 const REFUSALS: readonly ErrorCode[] = ["KEY_COLLISION", "KEY_MISMATCH", "DELETED", "READ_ONLY", "NO_SPACE"];
 
@@ -66,25 +63,17 @@ export interface ReplicationServices {
   readonly inTransit?: InTransit | undefined;
   /** Called if an upload has succeeded, and its last transfer ends with fewer replicas than wanted. */
   readonly onUnderReplicated: (key: Key, replicas: number) => void;
-  /**
-   * Called after the last transfer of an upload, for each node that may hold a replica whose key nobody has checked.
-   */
-  readonly onUnchecked: (node: ViewNode, key: Key, sizeBytes: number) => void;
   /** Called if an upload collides, gets too few replicas or is aborted, before its client is told. Never rejects. */
   readonly onFailed: (failed: FailedUpload) => Promise<void>;
 }
 
-export interface ReplicateOptions {
+export interface ReplicateOptions extends PaceHints {
   readonly upload: StagedUpload;
   readonly view: ClusterView;
   /** Replicas that must be durable, if the blob can be made again. By default, CASK_WRITE_QUORUM. */
   readonly quorum?: number | undefined;
   /** The replicas must be in two zones, if the cluster has two. */
   readonly needsTwoZones?: boolean | undefined;
-  /** Whether the disk of a node is known to have much other work. */
-  readonly isBusy?: ((node: ViewNode) => boolean) | undefined;
-  /** Whether a node has stopped answering. Gossip takes some seconds longer to suspect it. */
-  readonly isSilent?: ((node: ViewNode) => boolean) | undefined;
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
 }
@@ -95,17 +84,11 @@ export interface ReplicateOptions {
  * others at most as long again, or one of the times above, and not for nodes that are known to be slow or unreachable.
  * Their transfers go on in the background.
  *
- * Replicas are counted by volume. Rejects with KEY_COLLISION if a node holds other bytes under the key, with DELETED
- * if the blob was deleted, and with STORAGE_FAILED if the staged bytes turn out not to match their key. Other failures
- * are in the result.
+ * Replicas are counted by volume. Each receiver hashes its replica. Rejects with KEY_COLLISION if a node holds other
+ * bytes under the key, and with DELETED if the blob was deleted. Other failures are in the result.
  */
-export async function replicate(options: ReplicateOptions, services: ReplicationServices): Promise<Replicated> {
-  const copying = new Copying(options, services);
-  try {
-    return await copying.run();
-  } finally {
-    void copying.reportUnchecked();
-  }
+export function replicate(options: ReplicateOptions, services: ReplicationServices): Promise<Replicated> {
+  return new Copying(options, services).run();
 }
 
 class Copying {
@@ -127,7 +110,7 @@ class Copying {
   private readonly running = new Map<Promise<Timing>, ViewNode>();
   /** When each node last took a chunk of the upload, or reported that it is copying its file. */
   private readonly progressMs = new Map<ViewNode, number>();
-  private readonly hashCheck: HashCheck;
+  private readonly pace: PeerPace;
   private refusal: CaskError | undefined;
   private readonly begunMs: number;
   private isWaitOver = false;
@@ -139,7 +122,6 @@ class Copying {
   constructor(options: ReplicateOptions, services: ReplicationServices) {
     this.options = options;
     this.services = services;
-    this.hashCheck = new HashCheck(options.upload);
     this.wanted = options.view.replication;
     const staying = options.view.nodes.filter(({ draining }) => !draining);
     this.quorum = writeQuorumOf(staying, {
@@ -148,16 +130,11 @@ class Copying {
       needsTwoZones: options.needsTwoZones === true,
     });
     this.begunMs = options.clock.nowMs();
-    const order = options.view.writeOrder(options.upload.key);
-    const silent = order.filter((node) => options.isSilent?.(node));
-    this.queue = [...order.filter((node) => !silent.includes(node)), ...silent];
-    if (this.queue.length < this.quorum.replicaCount)
-      this.queue.push(...options.view.nodes.filter(this.isAliveAfterAll));
+    const { view, upload } = options;
+    const neededCount = this.quorum.replicaCount;
+    this.pace = new PeerPace({ hints: options, slowPeers: services.slowPeers, view, neededCount });
+    this.queue = this.pace.candidates(view.writeOrder(upload.key), this.begunMs);
   }
-
-  /** Gossip reports a node as dead if its gossip port is blocked, although it still answers HTTP requests. */
-  private readonly isAliveAfterAll = ({ live, draining, peer }: ViewNode) =>
-    !live && !draining && this.begunMs - (peer.lastHeardMs ?? Number.NEGATIVE_INFINITY) < HEARD_LATELY_MS;
 
   async run(): Promise<Replicated> {
     const { signal, upload } = this.options;
@@ -188,21 +165,7 @@ class Copying {
     if (!this.hasSucceeded || signal?.aborted) await this.reportFailure();
     signal?.throwIfAborted();
     if (this.refusal) throw this.refusal;
-    const result = this.result();
-    if (result.success && this.hashCheck.isMissing(this.holders)) await this.hashCheck.runHere(this.options.clock);
-    return result;
-  }
-
-  /** Waits for the transfers that go on in the background, because they may still store a replica or check its key. */
-  async reportUnchecked(): Promise<void> {
-    const { upload, view } = this.options;
-    const { sizeBytes } = upload.stage;
-    if (isSmall(sizeBytes)) return; // each reader hashes it
-    await Promise.all(this.running.keys());
-    const wasRefused = this.failures.some(({ error }) => hasCode(error, "KEY_MISMATCH"));
-    for (const node of this.hashCheck.uncheckedNodes(this.holders, view.ownNode, wasRefused)) {
-      this.services.onUnchecked(node, upload.key, sizeBytes);
-    }
+    return this.result();
   }
 
   private reportFailure(): Promise<void> {
@@ -238,24 +201,8 @@ class Copying {
     this.services.slowPeers?.compare(kind, view.self, () => [...this.running.keys()]);
   }
 
-  private isSlow({ uuid }: ViewNode): boolean {
-    return this.services.slowPeers?.has(uuid) ?? false;
-  }
-
-  /** Whether replicas on these nodes make it needless to wait for a slow one. Two drives of one machine do not. */
-  private canDoWithout(slow: ViewNode, holders: readonly ViewNode[]): boolean {
-    const domains = new Set(holders.map(failureDomainOf));
-    return (
-      holders.length >= Math.max(2, this.quorum.replicaCount) &&
-      (domains.size > 1 || domains.has(failureDomainOf(slow)))
-    );
-  }
-
   private deferSlowOwners(): void {
-    const owners = this.queue.slice(0, this.wanted);
-    const fast = owners.filter((node) => !this.isSlow(node));
-    for (const node of owners) {
-      if (fast.includes(node) || !this.canDoWithout(node, fast)) continue;
+    for (const node of this.pace.deferrable(this.queue.slice(0, this.wanted))) {
       this.deferred.push(...this.queue.splice(this.queue.indexOf(node), 1));
     }
   }
@@ -294,9 +241,7 @@ class Copying {
   }
 
   private isRestDispensable(): boolean {
-    const isDispensable = (node: ViewNode) =>
-      node.peer.unreachableBecause != null || (this.isSlow(node) && this.canDoWithout(node, this.holders));
-    return [...this.running.values()].every(isDispensable);
+    return [...this.running.values()].every((node) => this.pace.isDispensable(node, this.holders));
   }
 
   private startMissing(): void {
@@ -360,13 +305,11 @@ class Copying {
   private sourceFor(node: ViewNode): BlobSource {
     const { upload, view, clock } = this.options;
     if (node.uuid === view.self || isSmall(upload.stage.sizeBytes)) return upload.stage;
-    const expected = [...this.holders, ...[...this.running.values()].filter((other) => !this.isSlow(other))];
     const onProgress = () => void this.progressMs.set(node, clock.nowMs());
     const name = this.services.siblingDrives?.has(node.baseUrl) ? upload.stage.fileName : undefined;
     return {
       sizeBytes: upload.stage.sizeBytes,
       sharedFile: name === undefined ? undefined : { stagedBy: view.ownNode.baseUrl, name, onProgress },
-      fingerprintsDigest: this.hashCheck.digestFor(node, expected),
       async *read() {
         for await (const chunk of upload.stage.read()) {
           yield chunk;
@@ -378,10 +321,11 @@ class Copying {
 
   /** The upload has succeeded, so a slow node may delay the response only briefly. */
   private limitExtraWait(): void {
-    const { clock, quorum, isBusy } = this.options;
+    const { clock, quorum } = this.options;
     const rest = [...this.running.values()].filter((node) => !this.holders.includes(node));
     const usualMs = quorum === undefined ? EXTRA_REPLICAS_WAIT_MS : SPARE_REPLICAS_WAIT_MS;
-    const leastMs = isBusy && rest.length > 0 && rest.every(isBusy) ? BUSY_NODES_WAIT_MS : usualMs;
+    const isRestBusy = rest.length > 0 && rest.every((node) => this.pace.isBusy(node));
+    const leastMs = isRestBusy ? BUSY_NODES_WAIT_MS : usualMs;
     const waitMs = Math.max(leastMs, clock.nowMs() - this.begunMs);
     this.cancelExtraWait = clock.timer(withGrace(clock, waitMs), () => {
       this.isWaitOver = true;
@@ -409,9 +353,7 @@ class Copying {
 
   /** A transfer is on time while it moves and is within its uncapped allowance. */
   private isOnTime(node: ViewNode): boolean {
-    // Another replica would only add to the load of a busy link. It helps if the quorum needs a node that alone is
-    // slow.
-    if (node.peer.isLinkBusy && !(this.isSlow(node) && this.quorum.replicaCount >= this.wanted)) return true;
+    if (this.pace.isHeldUpByLink(node)) return true;
     const sinceMs = this.options.clock.nowMs() - PUT_HEDGE_MS;
     return (this.progressMs.get(node) ?? sinceMs) > sinceMs && sinceMs < this.begunMs + this.transferMs;
   }

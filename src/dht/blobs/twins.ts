@@ -1,7 +1,7 @@
 import { abortable, eachWithTimeout, untilAny, withTimeout } from "../../core/async/deadlines.ts";
 import { patient } from "../../core/async/patient-clock.ts";
 import type { StepResult } from "../../core/async/worker.ts";
-import { CaskError, messageOf, PeerRefusal } from "../../core/errors.ts";
+import { CaskError, messageOf } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../../core/limits.ts";
 import type { Services } from "../../core/services.ts";
@@ -193,20 +193,15 @@ export class Twins {
     );
   }
 
-  /** Rejects if another attempt may help. To wait for a node of 0.10 would block the upgrade that it needs. */
+  /** Rejects if another attempt may help. */
   private async withdraw(key: Key, { uuid, baseUrl, peer }: ViewNode): Promise<void> {
     const { view, removeOwn, log } = this.options;
     if (uuid === view().self) return removeOwn(key);
-    try {
-      if (peer.withdraw) return await peer.withdraw(key);
-    } catch (error) {
-      const lacksRoute = error instanceof PeerRefusal && error.peerCode === "BAD_METHOD";
-      if (!lacksRoute) throw error;
-    }
+    if (peer.withdraw) return peer.withdraw(key);
     log.error(
       { key, node: uuid },
       `${baseUrl} may serve a rejected upload in place of ${key}, which has the same SHA-1, ` +
-        'and is too old to remove it. Ban the hash with "cask rm"',
+        'and as a Go node it cannot remove it. Ban the hash with "cask rm"',
     );
   }
 }

@@ -11,6 +11,7 @@ import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, ty
 import { disagreementsOf } from "./disagreements.ts";
 import { announcedKeys, compareKeys, type KeyComparison, OPEN_KEYS } from "./key-comparison.ts";
 import type { KnownCluster } from "./known-members.ts";
+import { LeastReplicas } from "./least-replicas.ts";
 import {
   isLive,
   isUnawareOfNewDisk,
@@ -112,8 +113,7 @@ export class Cluster {
   /** When the next node exceeds the repair grace period, which changes the view. */
   private awaitedUntilMs = Number.POSITIVE_INFINITY;
   private stable = { what: "", sinceMs: 0 };
-  /** Every acknowledged blob that this node may hold has at least this many replicas. */
-  private leastReplicas: number;
+  private readonly leastReplicas: LeastReplicas;
 
   constructor(options: ClusterOptions) {
     this.options = options;
@@ -123,15 +123,10 @@ export class Cluster {
     this.needsKeys = options.known.needsKeys ?? false;
     this.otherClusters = new OtherClusters(options.clock);
     this.placements = options.placements ?? new Placements();
-    // The data folder may have belonged to another node, which knew this one and its uploads.
     const others = options.known.members.filter(({ uuid }) => uuid !== options.self.uuid);
-    const former = options.known.members.find(({ uuid }) => uuid === options.self.uuid);
     this.membership = new Membership(others, options.clock.nowMs(), options.known.forgotten, options.known.removals);
     this.keyComparison = this.reviewKeys();
-    // Older versions did not record it. Their nodes acknowledged an upload when all had all replicas.
-    const acknowledged = others.length > 0 ? Math.min(...others.map((member) => member.leastReplicas)) : 1;
-    const recorded = options.known.leastReplicas ?? (options.isNew ? this.writeQuorum : acknowledged);
-    this.leastReplicas = Math.min(recorded, this.writeQuorum, former?.leastReplicas ?? recorded);
+    this.leastReplicas = new LeastReplicas({ ...options, uuid: this.uuid, writeQuorum: this.writeQuorum });
   }
 
   /** Needed before the first upload: the number of replicas it may get must be on disk by then. */
@@ -206,17 +201,11 @@ export class Cluster {
     return Math.min(this.options.settings.writeQuorum ?? this.replication, this.replication);
   }
 
-  /**
-   * Raises `leastReplicas` after a complete comparison: all blobs of this node are on all of their
-   * owners, so repair has completed uploads that were acknowledged with fewer replicas.
-   */
+  /** After a complete comparison: all blobs of this node are on all of their owners. */
   async noteFullyReplicated(): Promise<void> {
-    const owners = this.view().nodes.filter((node) => node.writeable).length;
+    const ownerCount = this.view().nodes.filter((node) => node.writeable).length;
     const quorums = this.membership.all().map(({ nodeInfo }) => nodeInfo.write_quorum);
-    const leastReplicas = Math.max(1, Math.min(this.writeQuorum, owners, ...quorums));
-    if (leastReplicas <= this.leastReplicas) return;
-    this.leastReplicas = leastReplicas;
-    await this.save();
+    if (this.leastReplicas.noteFullyReplicated(ownerCount, [this.writeQuorum, ...quorums])) await this.save();
   }
 
   /** See `NodeInfo.spread`. A comparison leaves out nodes that are down, but these still have their replicas. */
@@ -244,7 +233,7 @@ export class Cluster {
       shortage,
       this.joined,
       draining,
-      this.leastReplicas,
+      this.leastReplicas.count,
       this.placements.reported,
       digest,
     ];
@@ -279,6 +268,7 @@ export class Cluster {
     ]);
     const stable = [ringDigest, this.replication, this.maxReplication, ...disagreements].join(" ");
     if (stable !== this.stable.what) this.stable = { what: stable, sinceMs: nowMs };
+    const ofMembers = this.membership.all().map(({ nodeInfo }) => leastReplicasOf(nodeInfo));
     return clusterView({
       self: this.uuid,
       nodes,
@@ -288,7 +278,7 @@ export class Cluster {
         : placement,
       replication: this.replication,
       writeQuorum: this.writeQuorum,
-      leastReplicas: Math.min(this.leastReplicas, ...this.membership.all().map((m) => leastReplicasOf(m.nodeInfo))),
+      leastReplicas: Math.min(this.leastReplicas.count, ...ofMembers),
       maxReplication: this.maxReplication,
       keptReplicas: this.keptReplicas,
       isEverywhere: this.isEverywhere,
@@ -342,7 +332,7 @@ export class Cluster {
       joined: this.joined,
       replication: this.announced.replication,
       write_quorum: this.writeQuorum,
-      least_replicas: this.leastReplicas,
+      least_replicas: this.leastReplicas.count,
       max_replication: this.announced.maxReplication,
       placement: this.placements.reported,
       access_keys: announcedKeys(this.options.accessKeys?.[0] ?? "", this.membership.all(), {
@@ -363,8 +353,7 @@ export class Cluster {
     return this.bySender.run(nodeInfo.uuid, async () => {
       // only the node itself can rejoin after its removal
       if (state !== "alive" && this.membership.hasForgotten(nodeInfo.uuid)) return;
-      // This node may hold blobs that the member acknowledged.
-      this.leastReplicas = Math.min(this.leastReplicas, nodeInfo.write_quorum);
+      this.leastReplicas.noteQuorum(nodeInfo.write_quorum);
       this.membersHaveData ||= nodeInfo.has_data;
       const known = this.membership.knownOnceObserved(nodeInfo);
       this.membership.removals.noteAlive(nodeInfo.uuid, this.lastAliveMs(nodeInfo, state));
@@ -446,8 +435,8 @@ export class Cluster {
   async noteNoNeighbors(hasWaited: boolean): Promise<void> {
     if (this.options.awaitsPeers) return;
     this.hasNeighbors = false;
-    if (this.leastReplicas <= this.writeQuorum || !(hasWaited || this.options.hasData())) return;
-    this.leastReplicas = this.writeQuorum;
+    if (this.leastReplicas.count <= this.writeQuorum || !(hasWaited || this.options.hasData())) return;
+    this.leastReplicas.noteQuorum(this.writeQuorum);
     await this.save();
   }
 
@@ -485,7 +474,7 @@ export class Cluster {
     this.reviewKeys(); // no view may have been built since this member became known
     const known = this.membership.forget(uuid, wallMs);
     if (!known) return false;
-    this.leastReplicas = Math.max(1, this.leastReplicas - 1);
+    this.leastReplicas.noteRemoval();
     return true;
   }
 
@@ -518,7 +507,8 @@ export class Cluster {
   }
 
   private saveNow(members = this.membership.known()): Promise<void> {
-    const { membership, leastReplicas, membersHaveData: haveData, needsKeys } = this;
+    const { membership, membersHaveData: haveData, needsKeys } = this;
+    const leastReplicas = this.leastReplicas.count;
     const removals = membership.removals.records;
     const known = { members, forgotten: membership.forgotten(), leastReplicas, haveData, removals };
     return this.options.save({ ...known, ...(needsKeys && { needsKeys }) });

@@ -102,7 +102,7 @@ export class Coordinator {
     for (const { nodeInfo, state } of cluster.members()) {
       if (state !== "alive" || !isLater(nodeInfo.placement, placements.reported)) continue;
       try {
-        const json = await cluster.view().node(nodeInfo.uuid)?.peer.member?.fetchTable(signal);
+        const json = await cluster.view().node(nodeInfo.uuid)?.peer.fetchTable?.(signal);
         const table = json ? parseTable(json) : null;
         if (table && (await placements.adopt(table)))
           log.info({}, `placement table ${idOf(table)} from ${nodeInfo.base_url} is in use now`);

@@ -6,7 +6,6 @@ import type { Gossip } from "../gossip/gossip.ts";
 import { addrOf, formatEndpoint, hostOf } from "../gossip/wire/endpoint.ts";
 import type { Endpoint } from "../gossip/wire/messages.ts";
 import { tlsAdvice } from "../peer/node-client.ts";
-import { Unproven } from "../peer/proof.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
 import { isFormerAddress } from "./former-addresses.ts";
@@ -249,14 +248,7 @@ export class Join {
   }
 
   private async meetAt(url: string, signal?: AbortSignal): Promise<Met> {
-    let answer: NodeInfo | null;
-    try {
-      answer = await this.options.heartbeat.meet(url, signal);
-    } catch (error) {
-      const met = isFromOlderNode(error) ? await this.meetAtGuessedPort(url, signal) : null;
-      if (!met) throw error;
-      return met;
-    }
+    const answer = await this.options.heartbeat.meet(url, signal);
     if (answer === null) return { endpoint: null, hasOwn: true };
     const address = gossipAddressOf(answer);
     if (isLoopback(address.host)) await this.assertOnThisMachine(url, address);
@@ -280,9 +272,8 @@ export class Join {
   }
 
   /**
-   * For a node that can't be asked for its gossip port: its certificate lacks the address, or it runs version 0.10 or
-   * older, and wants the secret first. Its ports are usually as far apart as this node's. Returns null if no other
-   * node is there.
+   * For a node that can't be asked for its gossip port: its certificate lacks the address. Its ports are usually as far
+   * apart as this node's. Returns null if no other node is there.
    */
   private async meetAtGuessedPort(url: string, signal?: AbortSignal): Promise<Met | null> {
     const { gossipPortOffset } = this.options;
@@ -333,10 +324,6 @@ export function nameOf(address: NeighborAddress): string {
 export function portOf(url: string): number {
   const { port, protocol } = new URL(url);
   return Number(port) || (protocol === "https:" ? 443 : 80);
-}
-
-function isFromOlderNode(error: unknown): boolean {
-  return error instanceof CaskError && error.cause instanceof Unproven && error.cause.kind === "olderNode";
 }
 
 function gossipAddressOf({ base_url: url, gossip_address: address }: NodeInfo): HostPort {

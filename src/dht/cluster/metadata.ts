@@ -32,9 +32,6 @@ const SHORT_NAMES = {
 
 const NAMES = Object.entries(SHORT_NAMES) as ReadonlyArray<[keyof typeof SHORT_NAMES, string]>;
 
-/** A node of 0.10 announces the shortage "metadata" as another one, with this value in `w`. */
-const METADATA_SHORTAGE_FLAG = 1;
-
 /** Free space is rounded to this unit, because each change is broadcast. */
 const FREE_STEP_BYTES = 2 ** 30;
 
@@ -77,11 +74,10 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
 export function parseMetadata(bytes: Uint8Array) {
   return unlessMalformed(() => {
     const json = parseJsonObject(Buffer.from(bytes).toString("utf8"));
-    const { uuid, base_url, writeable, secret, f, g, w } = json;
+    const { uuid, base_url, writeable, secret, f } = json;
     const told = Object.fromEntries(NAMES.map(([name, letters]) => [name, json[letters]]));
     const free_bytes = typeof f === "number" ? f * FREE_STEP_BYTES : f;
-    const shortage = w === METADATA_SHORTAGE_FLAG ? "metadata" : g;
-    const nodeInfo = parseNodeInfo({ uuid, base_url, writeable, ...told, free_bytes, shortage });
+    const nodeInfo = parseNodeInfo({ uuid, base_url, writeable, ...told, free_bytes });
     return { nodeInfo, secret: typeof secret === "string" ? secret : undefined };
   });
 }

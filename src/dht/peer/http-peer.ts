@@ -26,27 +26,16 @@ import {
 } from "./batch-protocol.ts";
 import { Batches } from "./batches.ts";
 import { type CleanUpAnswer, type CleanUpRequest, parseCleanUpAnswer } from "./clean-up-protocol.ts";
-import { type EncryptionReport, parseEncryptionReport, unsealed } from "./encryption-protocol.ts";
 import { decodeFrames, FRAMES_TYPE } from "./frames.ts";
 import { type JournalCursor, type JournalPage, parseJournalPage } from "./journal-protocol.ts";
 import { linesOf } from "./lines.ts";
-import {
-  METADATA_ANSWER_MAX_BYTES,
-  type MetadataAnswer,
-  type MetadataComparison,
-  type MetadataQuery,
-  parseCompared,
-  parseMetadataAnswer,
-} from "./metadata-protocol.ts";
-import { type NodeOverview, type OverviewRequest, parseOverview } from "./overview-protocol.ts";
+import type { AnswerPart, Message, Messenger } from "./messages.ts";
 import type {
-  ActionState,
   BlobBody,
   BlobSource,
   ByteRange,
   HasOptions,
   KeysPage,
-  MemberRequests,
   PutReceipt,
   RemotePeer,
   ReplicaDescription,
@@ -67,7 +56,6 @@ import {
   type RunOptions,
   wholeNumber,
 } from "./peer-connection.ts";
-import type { PeerTrust } from "./proof.ts";
 import { errorIn, HEADER, type Json, PATH, parseJsonObject } from "./protocol.ts";
 import {
   parseDescriptions,
@@ -79,17 +67,6 @@ import {
   rangesJson,
   vouchJson,
 } from "./repair-protocol.ts";
-import {
-  type Announcement,
-  CHANGES_LINE_MAX_BYTES,
-  type ChangesPart,
-  type ChangesRequest,
-  type ConditionalChange,
-  type Confirmation,
-  parseChangesPart,
-  parseConfirmation,
-  type VersionRecord,
-} from "./replication-protocol.ts";
 import { parseSample, SAMPLE_RESPONSE_MAX_BYTES, type SampleAnswer } from "./sample-protocol.ts";
 import type { WholeAnswer } from "./whole-response.ts";
 import { Wire } from "./wire.ts";
@@ -112,15 +89,19 @@ export const PUTS_ALONE_COUNT = 4;
  */
 const SHARED_FILE_MAX_BYTES = 8_192 * MIB;
 
-export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers" | "trust">, PeerTrust {
+export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers" | "nodeSecret"> {
+  readonly nodeSecret: () => string;
   /** With false, each blob has a request of its own. */
   readonly batches?: boolean;
 }
 
 /** Another node, accessed over HTTP. A node with another UUID responds with WRONG_NODE. */
-export class HttpPeer extends PeerConnection implements RemotePeer, MemberRequests {
+export class HttpPeer extends PeerConnection implements RemotePeer {
   readonly isGo = false;
-  readonly member = this;
+  readonly member: Messenger = {
+    ask: (message, request, signal) => this.send(message, request, signal),
+    askInParts: (message, request, use) => this.sendForParts(message, request, use),
+  };
   private readonly puts = new Map<ReplicaPurpose, Batches<BatchItem, PutReceipt>>();
   private readonly gets = new Batches<Key, Buffer | null>({
     send: (keys) => this.sendGets(keys),
@@ -131,10 +112,10 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   private unbatchedGetCount = 0;
   private readonly batches: boolean;
 
-  constructor({ nodeSecret, isOlderMember, batches = true, ...options }: HttpPeerOptions) {
+  constructor({ nodeSecret, batches = true, ...options }: HttpPeerOptions) {
     super({
       ...options,
-      trust: { nodeSecret, isOlderMember },
+      nodeSecret,
       headers: () => ({
         accept: "application/json",
         [HEADER.secret]: nodeSecret(),
@@ -172,11 +153,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
   private putAlone(key: Key, source: BlobSource, purpose: ReplicaPurpose, signal?: AbortSignal): Promise<PutReceipt> {
     const { sizeBytes } = source;
     return this.run(`PUT ${key}`, { stallMs: PEER_STALL_TIMEOUT_MS, signal, sizeBytes }, async (stall) => {
-      const headers = {
-        "content-type": "application/octet",
-        [HEADER.purpose]: purpose,
-        ...(source.fingerprintsDigest && { [HEADER.fingerprints]: source.fingerprintsDigest }),
-      };
+      const headers = { "content-type": "application/octet", [HEADER.purpose]: purpose };
       const asked = { method: "PUT", path: PATH.localBlob(key), headers } as const;
       const answer = (await this.offerFile(asked, source, stall)) ?? (await this.sendBytes(asked, source, stall));
       if (answer.statusCode !== 200 && answer.statusCode !== 201) throw this.errorOfAnswer(answer);
@@ -313,11 +290,6 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     return parseJournalPage(await this.post(PATH.uploads, { after }, { stallMs: PEER_ASK_TIMEOUT_MS, signal }));
   }
 
-  async askAboutAction(digest: string): Promise<ActionState> {
-    const { state } = await this.post(PATH.action, { digest }, { stallMs: PEER_ASK_TIMEOUT_MS });
-    return state === "done" || state === "running" ? state : "unknown";
-  }
-
   async cleanUp(request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer> {
     return parseCleanUpAnswer(await this.post(PATH.cleanUp, request, { signal }));
   }
@@ -335,19 +307,30 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     return parseKeysPage(await this.post(PATH.keys, rangeJson(range), { signal }), range);
   }
 
-  fetchChanges<T>(
-    request: ChangesRequest,
-    use: (parts: AsyncIterable<ChangesPart>) => Promise<T>,
+  async fetchTable(signal?: AbortSignal): Promise<unknown> {
+    return (await this.post(PATH.table, {}, { signal }))["table"];
+  }
+
+  /** Sends a message of a higher layer. */
+  private async send<Request, Reply>(
+    { path, parseAnswer, maxBytes = SMALL_BODY_MAX_BYTES, stallMs = PEER_STALL_TIMEOUT_MS }: Message<Request, Reply>,
+    request: Request,
     signal?: AbortSignal,
+  ): Promise<Reply> {
+    return parseAnswer(await this.post(path, request, { maxBytes, stallMs, signal }));
+  }
+
+  private sendForParts<Request, Part extends AnswerPart, T>(
+    message: Message<Request, Part>,
+    request: Request,
+    use: (parts: AsyncIterable<Part>) => Promise<T>,
   ): Promise<T> {
-    return this.run(PATH.changes, { stallMs: PEER_STALL_TIMEOUT_MS, signal }, async (stall) => {
+    const { path, stallMs = PEER_STALL_TIMEOUT_MS } = message;
+    return this.run(path, { stallMs, signal: undefined }, async (stall) => {
       const headers = { "content-type": "application/json" };
-      const asked = { method: "POST", path: PATH.changes, headers, body: JSON.stringify(request) } as const;
-      const answer = await this.request(asked, stall);
-      if (answer.statusCode !== 200) {
-        throw this.errorOf(answer.statusCode, await this.readSmall(answer, stall));
-      }
-      return use(this.changesIn(answer, stall));
+      const answer = await this.request({ method: "POST", path, headers, body: JSON.stringify(request) }, stall);
+      if (answer.statusCode !== 200) throw this.errorOf(answer.statusCode, await this.readSmall(answer, stall));
+      return use(this.partsIn(message, answer, stall));
     });
   }
 
@@ -355,18 +338,22 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
    * Yields the last part only when the response has ended. Readers stop at that part, and leaving a response unfinished
    * closes its connection. The next request would then wait several round trips for a new one.
    */
-  private async *changesIn(answer: Answer, stall: IdleTimeout): AsyncGenerator<ChangesPart> {
+  private async *partsIn<Part extends AnswerPart>(
+    { path, parseAnswer, maxBytes = SMALL_BODY_MAX_BYTES }: Message<unknown, Part>,
+    answer: Answer,
+    stall: IdleTimeout,
+  ): AsyncGenerator<Part> {
     try {
-      let last: ChangesPart | undefined;
-      for await (const line of linesOf(answer.body, CHANGES_LINE_MAX_BYTES)) {
-        if (last) throw new CaskError("PEER_FAILED", `${this.baseUrl} sent changes after their end`);
-        const part = parseChangesPart(unsealed(this.jsonOf(PATH.changes, line)));
+      let last: Part | undefined;
+      for await (const line of linesOf(answer.body, maxBytes)) {
+        if (last) throw new CaskError("PEER_FAILED", `${this.baseUrl}${path} went on after its last part`);
+        const part = parseAnswer(this.jsonOf(path, line));
         if (part.end) {
           last = part;
           stall.progress();
           continue;
         }
-        stall.pause(); // the time that this node takes to store the changes is no stall of the peer
+        stall.pause(); // the time that this node takes to store a part is no stall of the peer
         yield part;
         // Yield to the event loop: megabytes may be buffered, and other requests would wait until all are processed.
         await setImmediate();
@@ -377,38 +364,6 @@ export class HttpPeer extends PeerConnection implements RemotePeer, MemberReques
     } finally {
       destroyQuietly(answer); // has no effect at the end of the body
     }
-  }
-
-  async announceChanges(announcement: Announcement, signal?: AbortSignal): Promise<Confirmation> {
-    return parseConfirmation(
-      await this.post(PATH.announce, announcement, { maxBytes: CHANGES_LINE_MAX_BYTES, signal }),
-    );
-  }
-
-  async changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number> {
-    return Number((await this.post(PATH.changeFile, change, { signal }))["copies"]);
-  }
-
-  async queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer> {
-    const answer = await this.post(PATH.names, query, { maxBytes: METADATA_ANSWER_MAX_BYTES, signal });
-    return parseMetadataAnswer(unsealed(answer, "files"));
-  }
-
-  async compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null> {
-    const answer = await this.post(PATH.compareMetadata, compared, { maxBytes: METADATA_ANSWER_MAX_BYTES, signal });
-    return parseCompared(unsealed(answer));
-  }
-
-  async askEncryption(signal?: AbortSignal): Promise<EncryptionReport> {
-    return parseEncryptionReport(await this.post(PATH.encryption, {}, { signal }));
-  }
-
-  async fetchTable(signal?: AbortSignal): Promise<unknown> {
-    return (await this.post(PATH.table, {}, { signal }))["table"];
-  }
-
-  async overview(signal?: AbortSignal, request: OverviewRequest = {}): Promise<NodeOverview> {
-    return parseOverview(await this.post(PATH.overview, request, { stallMs: PEER_ASK_TIMEOUT_MS, signal }));
   }
 
   /** Sends JSON and resolves with the JSON of the response. */

@@ -4,7 +4,7 @@ import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
 import { KIB, PEER_ASK_TIMEOUT_MS, PEER_CONNECT_TIMEOUT_MS } from "../../core/limits.ts";
 import { late } from "../../core/runtime/late.ts";
 import { type DriveSockets, preferringDriveSockets } from "./drive-sockets.ts";
-import { type PeerTrust, requiringProof, Unproven } from "./proof.ts";
+import { requiringProof, Unproven } from "./proof.ts";
 import {
   errorIn,
   fieldsOf,
@@ -39,7 +39,8 @@ export class UuidConflict extends Error {
   }
 }
 
-export interface NodeClientOptions extends PeerTrust {
+export interface NodeClientOptions {
+  readonly nodeSecret: () => string;
   readonly authorities: readonly string[] | undefined;
   readonly driveSockets?: DriveSockets | undefined;
   readonly clock?: Clock;
@@ -52,12 +53,12 @@ export class NodeClient {
   private isClosed = false;
   private readonly authorities: readonly string[] | undefined;
   private readonly driveSockets: DriveSockets | undefined;
-  private readonly trust: PeerTrust;
+  private readonly nodeSecret: () => string;
   private readonly clock: Clock;
 
   constructor(options: NodeClientOptions) {
     this.driveSockets = options.driveSockets;
-    this.trust = { nodeSecret: options.nodeSecret, isOlderMember: options.isOlderMember };
+    this.nodeSecret = options.nodeSecret;
     this.clock = options.clock ?? new SystemClock();
     this.authorities = options.authorities;
   }
@@ -97,7 +98,7 @@ export class NodeClient {
     const headers = {
       "content-type": "application/json",
       accept: "application/json",
-      [HEADER.secret]: this.trust.nodeSecret(),
+      [HEADER.secret]: this.nodeSecret(),
     };
     const request = { origin, path: pathname + search, method: "POST", headers, body: JSON.stringify(body) } as const;
     try {
@@ -123,7 +124,7 @@ export class NodeClient {
     const known = this.pools.get(baseUrl);
     if (known) return known;
     const usual = trustingConnector({ authorities: this.authorities, timeoutMs: PEER_CONNECT_TIMEOUT_MS });
-    const challenger = { ...this.trust, baseUrl, clock: this.clock };
+    const challenger = { nodeSecret: this.nodeSecret, baseUrl, clock: this.clock };
     const connect = requiringProof(preferringDriveSockets(this.driveSockets, usual), challenger);
     const pool = new (undici().Pool)(new URL(baseUrl).origin, { ...POOL_OPTIONS, connections: 4, connect });
     this.pools.set(baseUrl, pool);

@@ -16,7 +16,7 @@ import type { DriveSockets } from "./drive-sockets.ts";
 import { lenient } from "./lenient-clock.ts";
 import { POOL_OPTIONS, tlsAdvice } from "./node-client.ts";
 import type { BlobBody } from "./peer.ts";
-import { type PeerTrust, requiringProof } from "./proof.ts";
+import { requiringProof } from "./proof.ts";
 import { HEADER } from "./protocol.ts";
 import { type WholeAnswer, wholeAnswer } from "./whole-response.ts";
 
@@ -49,7 +49,7 @@ export interface PeerConnectionOptions {
   readonly authorities: readonly string[] | undefined;
   readonly driveSockets?: DriveSockets | undefined;
   /** Makes the node prove on each connection that it has the cluster secret. Go nodes can't. */
-  readonly trust?: PeerTrust;
+  readonly nodeSecret?: () => string;
   readonly clock: Clock;
 }
 
@@ -119,11 +119,11 @@ export abstract class PeerConnection {
     this.uploads = gate("large uploads");
     this.downloads = new Semaphore(`downloads from ${options.baseUrl}`, PEER_DOWNLOADS_MAX_COUNT, 0);
     const connect = connectorOn(this.timeouts, options.authorities, options.driveSockets);
-    const { trust, baseUrl } = options;
+    const { nodeSecret, baseUrl } = options;
     this.pool = new (undici().Pool)(url.origin, {
       ...POOL_OPTIONS,
       connections: 3 * PEER_REQUESTS_MAX_COUNT + PEER_DOWNLOADS_MAX_COUNT,
-      connect: trust ? requiringProof(connect, { ...trust, baseUrl, clock: this.timeouts }) : connect,
+      connect: nodeSecret ? requiringProof(connect, { nodeSecret, baseUrl, clock: this.timeouts }) : connect,
       keepAliveTimeout: 30_000,
     });
   }

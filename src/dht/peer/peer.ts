@@ -2,18 +2,8 @@ import type { Key } from "../../core/key.ts";
 import type { KeyDigest, KeyRange } from "../../core/key-range.ts";
 import type { ReplicaPurpose } from "../../core/space-policy.ts";
 import type { CleanUpAnswer, CleanUpRequest } from "./clean-up-protocol.ts";
-import type { EncryptionReport } from "./encryption-protocol.ts";
 import type { JournalCursor, JournalPage } from "./journal-protocol.ts";
-import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "./metadata-protocol.ts";
-import type { NodeOverview, OverviewRequest } from "./overview-protocol.ts";
-import type {
-  Announcement,
-  ChangesPart,
-  ChangesRequest,
-  ConditionalChange,
-  Confirmation,
-  VersionRecord,
-} from "./replication-protocol.ts";
+import type { Messenger } from "./messages.ts";
 import type { SampleAnswer } from "./sample-protocol.ts";
 
 /** The bytes from `start` to `end`, both inclusive, as in HTTP. */
@@ -27,8 +17,6 @@ export interface BlobSource {
   readonly sizeBytes: number;
   read(): AsyncIterable<Uint8Array>;
   inMemory?(): Uint8Array | undefined;
-  /** If set, the receiver may compare this with its own fingerprints instead of computing the key. See `HashCheck`. */
-  readonly fingerprintsDigest?: string | undefined;
   /** Set if the receiver is on this machine, and may read the bytes itself. */
   readonly sharedFile?: SharedStage | undefined;
 }
@@ -124,8 +112,6 @@ export interface VouchRequest {
   /** Digest of all nodes on the ring with their weights. */
   readonly ring: string;
   readonly keys: readonly Key[];
-  /** The node hashes its replicas even if it has a reason not to vouch. */
-  readonly alwaysHash?: true;
 }
 
 /**
@@ -201,15 +187,15 @@ export interface Peer extends ReplicaRequests, RepairRequests {
    * unreadable.
    */
   describe?(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]>;
-  /** Returns a sample of another node's standalone blobs. Nodes of 0.11 and before send none, so it rejects. */
+  /** Returns a sample of another node's standalone blobs. Nodes of 0.11 send none, so it rejects. */
   sample?(signal?: AbortSignal): Promise<SampleAnswer>;
   /** Returns the standalone blobs that another node has acknowledged since the cursor. */
   readJournal?(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage>;
   /** Carries out one step of a clean-up of blobs. Nodes before 0.12 reject it. */
   cleanUp?(request: CleanUpRequest, signal?: AbortSignal): Promise<CleanUpAnswer>;
-  /** Asks whether another node has carried out an action of the console. Nodes of 0.10 reject it. */
-  askAboutAction?(digest: string): Promise<ActionState>;
-  /** Removes the replica that a rejected upload has stored. See `Twins`. Nodes of 0.10 reject it. */
+  /** Returns the peer's placement table as JSON, or null if it has none. */
+  fetchTable?(signal?: AbortSignal): Promise<unknown>;
+  /** Removes the replica that a rejected upload has stored. See `Twins`. */
   withdraw?(key: Key): Promise<void>;
   readonly lastHeardMs?: number;
   /** Like `lastHeardMs`, but a peer that reports hanging storage gives no sign of life. */
@@ -218,41 +204,8 @@ export interface Peer extends ReplicaRequests, RepairRequests {
   readonly isLinkBusy?: boolean;
   /** Why no request gets a response from the peer; null if some do. */
   readonly unreachableBecause?: string | null;
-  /** Undefined for Go nodes, and for this node as its own peer. */
-  readonly member?: MemberRequests;
-}
-
-/** See `Actions`. An action is `unknown` to a node that has not seen it, or on which it has failed. */
-export type ActionState = "done" | "running" | "unknown";
-
-/** What nodes ask each other beside replicas. */
-export interface MemberRequests {
-  /**
-   * Fetches the changes of the peer's metadata that this node lacks, and returns the
-   * result of `use`.
-   */
-  fetchChanges<T>(
-    request: ChangesRequest,
-    use: (parts: AsyncIterable<ChangesPart>) => Promise<T>,
-    signal?: AbortSignal,
-  ): Promise<T>;
-  /** Resolves when the peer has the announced changes on disk. It fetches those that are not included. */
-  announceChanges(announcement: Announcement, signal?: AbortSignal): Promise<Confirmation>;
-  /**
-   * Lets the peer decide about a change. Resolves with the number of nodes that have it. Rejects
-   * with PRECONDITION_FAILED, or if that is uncertain.
-   */
-  changeFile(change: ConditionalChange, signal?: AbortSignal): Promise<number>;
-  /** Answers a query from the peer's metadata. Rejects if that is not complete and current. */
-  queryMetadata(query: MetadataQuery, signal?: AbortSignal): Promise<MetadataAnswer>;
-  /** Compares a range of metadata rows. Returns the peer's rows, or null if they are the same. */
-  compareMetadata(compared: MetadataComparison, signal?: AbortSignal): Promise<readonly VersionRecord[] | null>;
-  /** Rejects if the node is too old to encrypt. */
-  askEncryption(signal?: AbortSignal): Promise<EncryptionReport>;
-  /** Returns the peer's placement table as JSON, or null if it has none. */
-  fetchTable(signal?: AbortSignal): Promise<unknown>;
-  /** What the dashboards of other nodes show about the peer. */
-  overview(signal?: AbortSignal, request?: OverviewRequest): Promise<NodeOverview>;
+  /** Carries the messages of higher layers. Undefined for Go nodes, and for this node as its own peer. */
+  readonly member?: Messenger;
 }
 
 /** Another node, to which this one keeps connections. */

@@ -32,13 +32,8 @@ export class Unproven extends Error {
   }
 }
 
-export interface PeerTrust {
+interface Challenger {
   readonly nodeSecret: () => string;
-  /** Whether gossip has shown a member at this base URL that is too old to give a proof. */
-  readonly isOlderMember?: ((baseUrl: string) => boolean) | undefined;
-}
-
-interface Challenger extends PeerTrust {
   readonly baseUrl: string;
   readonly clock: Clock;
 }
@@ -70,9 +65,7 @@ async function demandProof(socket: Socket, challenger: Challenger): Promise<Inco
   const proof = answer.headers[HEADER.proof];
   if (isEqual(proof, proofOf(secret, nonce))) return answer;
   if (proof === NO_PROOF) throw new Unproven("otherSecret");
-  if (answer.statusCode !== 403) throw new Unproven("otherProgram");
-  if (!challenger.isOlderMember?.(challenger.baseUrl)) throw new Unproven("olderNode");
-  return answer;
+  throw new Unproven(answer.statusCode === 403 ? "olderNode" : "otherProgram");
 }
 
 /** Resolves when the socket is free for the next request. */

@@ -16,7 +16,7 @@ export const HEADER = {
   proof: "x-cask-proof",
   /** The UUID of the intended node in a request, of the responding node in a response. */
   node: "x-cask-node",
-  /** In a request: the sender's version of cask. Nodes of 0.10 and of Go Cask send none. */
+  /** In a request: the sender's version of cask. Go nodes send none. */
   version: "x-cask-version",
   /** In a response: the volume that holds the replica. */
   store: "x-cask-store",
@@ -29,8 +29,6 @@ export const HEADER = {
   blobSize: "x-cask-blob-size",
   /** In a request that stores replicas: their `ReplicaPurpose`. */
   purpose: "x-cask-purpose",
-  /** In a PUT of a large replica: `BlobSource.fingerprintsDigest`. */
-  fingerprints: "x-cask-fingerprints",
   /** In the response to a PUT: stored, known or replaced. */
   outcome: "x-cask-outcome",
   /** In `102 Processing`: "true" if the node waits for the request's bytes, and not for its disk. */
@@ -179,7 +177,7 @@ const NODE_INFO = v.object({
   incomplete: isTrue,
   /** The node is being drained: its replicas do not count any more. */
   draining: isTrue,
-  /** The node answers challenges, which those up to version 0.10 don't. */
+  /** Always true. Without it, a node of 0.11 would send this member its secret without demanding a proof. */
   gives_proof: v.optional(v.boolean()),
   /** The node's drain has ended. */
   drained: v.optional(v.boolean()),

@@ -65,8 +65,8 @@ export function parseDescriptions(json: Json, expected: number): (ReplicaDescrip
 
 /** `POST /local/vouch/`: `{"nonce","replication","max_replication","ring","keys":[...]}`. */
 export function vouchJson(request: VouchRequest): Json {
-  const { nonce, replication, maxReplication, ring, keys, alwaysHash } = request;
-  return { nonce, replication, max_replication: maxReplication, ring, keys, ...(alwaysHash && { always_hash: true }) };
+  const { nonce, replication, maxReplication, ring, keys } = request;
+  return { nonce, replication, max_replication: maxReplication, ring, keys };
 }
 
 export function parseVouchRequest(json: Json): VouchRequest {
@@ -75,8 +75,7 @@ export function parseVouchRequest(json: Json): VouchRequest {
     throw new CaskError("BAD_REQUEST", "vouch: expected nonce, replication, max_replication, ring and keys");
   }
   const keys = parseKeys(json, VOUCH_KEYS_MAX_COUNT);
-  const request = { nonce, ring, replication, maxReplication: max_replication, keys };
-  return json["always_hash"] === true ? { ...request, alwaysHash: true } : request;
+  return { nonce, ring, replication, maxReplication: max_replication, keys };
 }
 
 /**

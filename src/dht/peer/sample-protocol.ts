@@ -24,7 +24,7 @@ const ANSWER = v.union([
   v.object({ halvings: v.array(amount), blobs: v.array(v.tuple([key, amount])) }),
 ]);
 
-/** Throws PEER_FAILED. Nodes of 0.11 and before send no sample. */
+/** Throws PEER_FAILED. Nodes of 0.11 send no sample. */
 export function parseSample(json: Json): SampleAnswer {
   const { success, output } = v.safeParse(ANSWER, json["sample"]);
   if (success) return output;

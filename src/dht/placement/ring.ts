@@ -4,6 +4,9 @@ import { hexOf, type Key } from "../../core/key.ts";
 import { OrderCache } from "./order-cache.ts";
 import type { PlacedNode, Placement, Segment } from "./placement.ts";
 
+/** The default of CASK_VNODES. */
+export const DEFAULT_POINTS = 128;
+
 /** All points in ascending order. A ring of 1,000 nodes has 128,000, so there is no object for each. */
 interface Points {
   readonly hexes: readonly string[];

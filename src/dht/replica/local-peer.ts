@@ -136,14 +136,6 @@ export class LocalPeer implements Peer {
     return { store: this.store, outcome };
   }
 
-  /** Like `put`, for bytes that were not hashed here. The replica does not count as verified until they are. */
-  async putCompared(key: Key, stage: Stage, purpose: ReplicaPurpose): Promise<PutReceipt> {
-    this.options.writes.assertAccepts(purpose, this.uuid);
-    const outcome = await this.commit(key, stage, purpose);
-    if (outcome !== "known") this.verifiedTimes.delete(key);
-    return { store: this.store, outcome };
-  }
-
   async get(key: Key, range?: ByteRange, signal?: AbortSignal): Promise<BlobBody | null> {
     signal?.throwIfAborted();
     const blob = await this.open(key);

@@ -10,7 +10,7 @@ import type { BlobSource } from "../peer/peer.ts";
 import type { Backend, Stage } from "../storage/backend.ts";
 import { BlockFingerprints } from "./fingerprints.ts";
 import { endsWithFooter, tailOf } from "./footer.ts";
-import { digestOfFingerprints, encodeFingerprints } from "./stored-fingerprints.ts";
+import { encodeFingerprints } from "./stored-fingerprints.ts";
 import type { TakeTurn } from "./upload-turns.ts";
 import { isSmall } from "./verify.ts";
 import type { WriteState } from "./write-state.ts";
@@ -22,8 +22,6 @@ export interface StagedUpload {
   readonly hasFooter: boolean;
   /** Must be aborted when nobody reads the bytes any more. */
   readonly stage: Stage;
-  /** Only for a large upload. */
-  readonly fingerprintsDigest?: string | undefined;
   /** Set if replicas are still being read from the stage. `ReceivedBody.release` takes effect when it resolves. */
   inUseUntil?: Promise<unknown>;
 }
@@ -133,38 +131,12 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
       await Promise.all([hasher.update(footer), unlessHanging(stage.write(footer), options, stage)]);
     }
     const key = keyOfHex(await hasher.digest());
-    const fingerprintsDigest = blocks && !isSmall(stage.sizeBytes) ? keepFingerprints(key, stage, blocks) : undefined;
-    staged = { key, hasFooter: footer !== undefined || endsWithFooter(tail), stage, fingerprintsDigest };
+    if (blocks && !isSmall(stage.sizeBytes))
+      stage.setFingerprints?.(encodeFingerprints(key, stage.sizeBytes, blocks.end()));
+    staged = { key, hasFooter: footer !== undefined || endsWithFooter(tail), stage };
     return staged;
   };
   return { ...body, seal: (footer) => seal(footer).catch(fail), release: () => afterUse(staged, release) };
-}
-
-/**
- * Stages a large replica from another node without hashing it. Rejects unless its fingerprints are those of the sender.
- */
-export async function stageCompared(
-  { key, fingerprintsDigest }: { readonly key: Key; readonly fingerprintsDigest: string },
-  chunks: AsyncIterable<Uint8Array>,
-  options: BesidesBody,
-): Promise<Stage> {
-  const stage = await options.backend.stage(options.sizeBytes);
-  try {
-    const blocks = new BlockFingerprints(Number.POSITIVE_INFINITY);
-    await fill(stage, chunks, { hasher: null, blocks }, options);
-    if (keepFingerprints(key, stage, blocks) === fingerprintsDigest) return stage;
-    throw new CaskError("KEY_MISMATCH", `the body does not match the fingerprints of ${key}; nothing was stored`);
-  } catch (error) {
-    await stage.abort();
-    throw error;
-  }
-}
-
-/** Returns their digest. */
-function keepFingerprints(key: Key, stage: Stage, blocks: BlockFingerprints): string {
-  const encoded = encodeFingerprints(key, stage.sizeBytes, blocks.end());
-  stage.setFingerprints?.(encoded);
-  return digestOfFingerprints(encoded);
 }
 
 function afterUse(staged: StagedUpload | undefined, release: () => unknown): void {
@@ -192,7 +164,7 @@ function assertKey(expected: Key | undefined, key: Key): void {
 async function fill(
   stage: Stage,
   chunks: AsyncIterable<Uint8Array>,
-  { hasher, blocks }: { readonly hasher: RunningHash | null; readonly blocks: BlockFingerprints | null },
+  { hasher, blocks }: { readonly hasher: RunningHash; readonly blocks: BlockFingerprints | null },
   options: BesidesBody,
 ) {
   const { maxBytes, complete, takeTurn } = options;
@@ -211,7 +183,7 @@ async function fill(
       tail = tailOf(tail, chunk); // before the chunk is released
       writing = unlessHanging(writeAndRecycle(stage, chunk), options, stage);
       writing.catch(() => undefined); // the next await of it rejects
-      hashing = hasher?.update(chunk);
+      hashing = hasher.update(chunk);
       hashing?.catch(() => undefined);
       if (endTurn) void Promise.allSettled([writing, hashing]).then(endTurn);
       blocks?.add(chunk);

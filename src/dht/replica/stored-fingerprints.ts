@@ -27,11 +27,6 @@ export function encodeFingerprints(key: Key, sizeBytes: number, blocks: Uint8Arr
   return Buffer.concat([content, hash("sha1", content, "buffer")]);
 }
 
-/** The hash at the end of encoded fingerprints. It covers the key, the size and each block. */
-export function digestOfFingerprints(encoded: Buffer): string {
-  return encoded.subarray(-HASH_BYTES).toString("hex");
-}
-
 /** Returns null if the bytes are damaged, or were made for another key, size or format. */
 export function decodeFingerprints(key: Key, sizeBytes: number, stored: Buffer): Buffer | null {
   const blocks = stored.subarray(HEADER_BYTES, -HASH_BYTES);

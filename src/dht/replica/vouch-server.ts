@@ -42,9 +42,7 @@ export class VouchServer {
       const vouches: Vouch[] = [];
       for (const watch of watches) {
         signal?.throwIfAborted();
-        const refusal = this.refused(request);
-        const vouch = refusal && !request.alwaysHash ? refusal : await this.vouchFor(watch);
-        vouches.push(refusal ?? vouch);
+        vouches.push(this.refused(request) ?? (await this.vouchFor(watch)));
       }
       // Checked again, because it must still hold when the answer is sent.
       const refused = this.refused(request);

@@ -3,7 +3,6 @@ import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError, NotYetError } from "../../core/errors.ts";
 import type { PublicFolder } from "../../core/public-folders.ts";
-import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
 import { evaluate, type Statement } from "../iam/policy/evaluate.ts";
 import { unknownPolicy } from "../iam/stored-policies.ts";
 import { corruptRecord, isCorrupt, type Reading } from "../metadata/collection.ts";
@@ -15,6 +14,7 @@ import {
   type ObjectVersion,
   type Rule,
 } from "../metadata/object-version.ts";
+import type { ObjectLocation } from "../metadata/protocol/metadata-protocol.ts";
 import { SETTINGS_CHANGES } from "../metadata/store/bucket-deletions.ts";
 import { fencedOff } from "../metadata/store/bucket-fence.ts";
 import type { EventRule } from "../metadata/store/events/event.ts";

@@ -1,7 +1,7 @@
 import { withinLimit } from "../../core/async/request-limit.ts";
 import { CaskError } from "../../core/errors.ts";
-import type { ConditionalChange } from "../../dht/peer/replication-protocol.ts";
 import { type Expiring, expiryOf, type ObjectVersion } from "../metadata/object-version.ts";
+import type { ConditionalChange } from "../metadata/protocol/replication-protocol.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { ClusterClock } from "../metadata/store/cluster-clock.ts";
 import type { Condition } from "../metadata/store/decisions.ts";

@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
-import type { Vector } from "../../dht/peer/replication-protocol.ts";
 import { ALL_PARTS } from "../metadata/internal-objects.ts";
+import type { Vector } from "../metadata/protocol/replication-protocol.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 
 const CACHED_MAX_BYTES = 256 * 1_024;

@@ -1,7 +1,7 @@
 /** Declares each bucket setting. Its type, its record and its validation in a restore all follow from this table. */
 import * as v from "valibot";
 import { count, listOf, mapOf, text } from "../../core/json.ts";
-import { ENCRYPT_BUCKET_ROW } from "../../dht/peer/encryption-protocol.ts";
+import { ENCRYPT_BUCKET_ROW } from "../metadata/protocol/encryption-protocol.ts";
 import { EVENT_RULES } from "../metadata/store/events/queues.ts";
 import { LOCK_ROW, VERSIONING_ROW } from "../metadata/store/versions/versioning.ts";
 import {

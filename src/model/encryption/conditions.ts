@@ -1,7 +1,7 @@
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import type { ConditionalChange } from "../../dht/peer/replication-protocol.ts";
 import { etagOf } from "../metadata/object-version.ts";
+import type { ConditionalChange } from "../metadata/protocol/replication-protocol.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import { hasCustomerKey } from "./hashes.ts";
 import type { Keyring } from "./keyring.ts";

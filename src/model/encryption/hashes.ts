@@ -1,7 +1,6 @@
 /** An encrypted object's hashes are encrypted too, because they would let a thief guess short content. */
 
 import type { Random } from "../../core/random.ts";
-import { type Cipher, encryptedSize } from "../../dht/replica/cipher.ts";
 import {
   etagOf,
   type ObjectDetails,
@@ -9,6 +8,7 @@ import {
   type ObjectVersion,
   type Version,
 } from "../metadata/object-version.ts";
+import { type Cipher, encryptedSize } from "./cipher.ts";
 
 /** Takes the place of the master key id for customer-provided keys (SSE-C). */
 export const CUSTOMER_KEY = "client";

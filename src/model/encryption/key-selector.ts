@@ -2,12 +2,13 @@ import { withTimeout } from "../../core/async/deadlines.ts";
 import { SharedRun } from "../../core/async/shared-run.ts";
 import type { StepResult } from "../../core/async/worker.ts";
 import { CaskError, ignoring } from "../../core/errors.ts";
-import { ENCRYPT_ALL_ROW, type EncryptionReport } from "../../dht/peer/encryption-protocol.ts";
-import type { Cipher } from "../../dht/replica/cipher.ts";
 import type { Encrypted } from "../../dht/replica/footer.ts";
 import { collection } from "../metadata/collection.ts";
 import { isInternal } from "../metadata/object-version.ts";
+import { ENCRYPT_ALL_ROW, type EncryptionReport } from "../metadata/protocol/encryption-protocol.ts";
+import { ASK_ENCRYPTION } from "../metadata/protocol/messages.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
+import type { Cipher } from "./cipher.ts";
 import { CUSTOMER_KEY } from "./hashes.ts";
 import { type ContentKey, type Keyring, keyOfCustomer } from "./keyring.ts";
 
@@ -192,7 +193,7 @@ export class KeySelector {
     const late = () => new CaskError("PEER_SLOW", "it did not respond in time");
     const asked = view().nodes.flatMap(({ baseUrl, peer: { member } }) => {
       if (!member) return [];
-      const report = withTimeout(clock, WAIT_MS, member.askEncryption(), late).catch(() => null);
+      const report = withTimeout(clock, WAIT_MS, member.ask(ASK_ENCRYPTION, {}), late).catch(() => null);
       return report.then((given) => [baseUrl, given] as const);
     });
     const answers = await Promise.all(asked);

@@ -2,9 +2,9 @@ import { timingSafeEqual } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
 import { CaskError } from "../../core/errors.ts";
 import type { Random } from "../../core/random.ts";
-import { Cipher } from "../../dht/replica/cipher.ts";
 import type { Encrypted } from "../../dht/replica/footer.ts";
 import type { ObjectDetails, VersionDetails } from "../metadata/object-version.ts";
+import { Cipher } from "./cipher.ts";
 import { CUSTOMER_KEY, withPlainHashes } from "./hashes.ts";
 
 const ID_BYTES = 8;

@@ -2,6 +2,7 @@ import type { Clock } from "../../core/async/clock.ts";
 import { withTimeout } from "../../core/async/deadlines.ts";
 import { CaskError } from "../../core/errors.ts";
 import type { ClusterView } from "../../dht/cluster/cluster-view.ts";
+import { ASK_ENCRYPTION } from "../metadata/protocol/messages.ts";
 import type { Sealed } from "./seal.ts";
 
 /** The worker that asks also renews the lease of the access keys, so it must not wait long. */
@@ -37,7 +38,9 @@ export class PeerSeals {
     const late = () => new CaskError("PEER_SLOW", "it did not respond in time");
     const answers = this.view().nodes.map(async ({ uuid, live, peer: { member } }) => {
       if (!member || !live) return;
-      const report = await withTimeout(this.clock, ASK_TIMEOUT_MS, member.askEncryption(), late).catch(() => null);
+      const report = await withTimeout(this.clock, ASK_TIMEOUT_MS, member.ask(ASK_ENCRYPTION, {}), late).catch(
+        () => null,
+      );
       if (report?.seals) this.reported.set(uuid, report.seals);
     });
     await Promise.all(answers);

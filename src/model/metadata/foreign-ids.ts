@@ -1,6 +1,6 @@
 /** Version ids that another server has assigned. Applications may have stored them, so they stay valid after a move. */
 import { hash } from "node:crypto";
-import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
+import type { ObjectLocation } from "./protocol/metadata-protocol.ts";
 
 /** The version ids that cask can keep, including `null`. */
 export const IMPORTABLE_ID = /^[\w.+=/~-]{1,1024}$/;

@@ -1,6 +1,7 @@
 /** Where the parts of multipart uploads and sidecars are stored. They have data, so they are objects, not records. */
-import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
+
 import { isInternal, SYSTEM_BUCKET } from "./object-version.ts";
+import type { ObjectLocation } from "./protocol/metadata-protocol.ts";
 
 /** Maps keys to the locations of one kind of internal object, and back. */
 function below(prefix: string) {

@@ -1,8 +1,8 @@
 import type { Key } from "../../core/key.ts";
-import type { ObjectLocation } from "../../dht/peer/metadata-protocol.ts";
-import type { VersionState } from "../../dht/peer/replication-protocol.ts";
 import type { Encrypted } from "../../dht/replica/footer.ts";
 import { importedId } from "./foreign-ids.ts";
+import type { ObjectLocation } from "./protocol/metadata-protocol.ts";
+import type { VersionState } from "./protocol/replication-protocol.ts";
 
 /** One blob of an object. Only multipart objects have several. */
 export interface ObjectPart {

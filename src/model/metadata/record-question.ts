@@ -1,6 +1,6 @@
 import * as v from "valibot";
-import { questionAbout } from "../../dht/peer/metadata-protocol.ts";
 import { type Collection, locationOf } from "./collection.ts";
+import { questionAbout } from "./protocol/metadata-protocol.ts";
 import type { Listing } from "./store/lists.ts";
 
 /** Returns the option `viaPeer` for a read of one record. `resultOf` gets the peer's value, or null if it is absent. */

@@ -1,4 +1,4 @@
-import { joinVectors } from "../../dht/peer/replication-protocol.ts";
+import { joinVectors } from "../metadata/protocol/replication-protocol.ts";
 import type { Failure, Queue, Span } from "../metadata/store/events/queues.ts";
 import { hasStamp } from "../metadata/store/events/stamps.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";

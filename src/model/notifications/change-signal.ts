@@ -1,6 +1,6 @@
 import type { Clock } from "../../core/async/clock.ts";
-import type { Vector } from "../../dht/peer/replication-protocol.ts";
 import { isInternal } from "../metadata/object-version.ts";
+import type { Vector } from "../metadata/protocol/replication-protocol.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 
 /** Readers are woken at most this often, so that the changes of a busy bucket share a page. */

@@ -1,9 +1,9 @@
 import type { SharedPacer } from "../../core/async/steps.ts";
+import { Succession } from "../../core/async/succession.ts";
 import { messageOf } from "../../core/errors.ts";
 import { KIB } from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
-import { Succession } from "../../dht/cluster/succession.ts";
-import type { Vector } from "../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../metadata/protocol/replication-protocol.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import { type EventRule, matches, type ObjectEvent } from "../metadata/store/events/event.ts";
 import { cursorAfter } from "../metadata/store/events/pages.ts";

@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import { CaskError } from "../../core/errors.ts";
 import { integer, type Parsed, text } from "../../core/json.ts";
-import { joinVectors, type Vector, vector } from "../../dht/peer/replication-protocol.ts";
+import { joinVectors, type Vector, vector } from "../metadata/protocol/replication-protocol.ts";
 import type { MetadataStore } from "../metadata/store/metadata-store.ts";
 import { MARK, marksIn } from "../metadata/store/version-vectors.ts";
 

@@ -1,7 +1,7 @@
 import { withinLimit } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { below, type Vector } from "../../dht/peer/replication-protocol.ts";
 import type { Keyring } from "../encryption/keyring.ts";
+import { below, type Vector } from "../metadata/protocol/replication-protocol.ts";
 import type { MetadataServices } from "../metadata/replication/replicator.ts";
 import type { EventPage } from "../metadata/store/events/pages.ts";
 import { ChangeSignal, INTERNAL_RECORDS } from "./change-signal.ts";

@@ -1,9 +1,9 @@
 import { WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode, ignoring } from "../../core/errors.ts";
-import type { ConditionalChange } from "../../dht/peer/replication-protocol.ts";
 import { proposeByPlainEtag } from "../encryption/conditions.ts";
 import { hasCustomerKey } from "../encryption/hashes.ts";
 import { etagOf, type ObjectVersion } from "../metadata/object-version.ts";
+import type { ConditionalChange } from "../metadata/protocol/replication-protocol.ts";
 import type { Lookup } from "./lookup.ts";
 import type { Uses } from "./services.ts";
 

@@ -1,9 +1,9 @@
 import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
-import { type MetadataAnswer, type MetadataQuery, questionAbout } from "../../dht/peer/metadata-protocol.ts";
 import type { Expiry } from "../buckets/expiry.ts";
 import { collection, corruptRecord, isCorrupt } from "../metadata/collection.ts";
 import { type Api, isInternal, type ObjectVersion } from "../metadata/object-version.ts";
+import { type MetadataAnswer, type MetadataQuery, questionAbout } from "../metadata/protocol/metadata-protocol.ts";
 import { encodeListedObject } from "../metadata/store/format/codec.ts";
 import type { Listing, ListOptions } from "../metadata/store/lists.ts";
 import { inSteps } from "../metadata/store/steps.ts";

@@ -1,6 +1,9 @@
 import { CaskError, hasCode } from "../../core/errors.ts";
 import type { Get } from "../../dht/blobs/get.ts";
 import type { ByteRange } from "../../dht/peer/peer.ts";
+import { JoinedChunks } from "../../dht/replica/file-chunks.ts";
+import { bytesOf, chunksOf, closeOpened, firstBytes, type Opened } from "../../dht/replica/opened.ts";
+import { joinedPieces } from "../../dht/replica/upload-buffers.ts";
 import {
   type Cipher,
   type Decrypting,
@@ -8,10 +11,7 @@ import {
   HEADER_BYTES,
   SEGMENT_BYTES,
   segmentsOf,
-} from "../../dht/replica/cipher.ts";
-import { JoinedChunks } from "../../dht/replica/file-chunks.ts";
-import { bytesOf, chunksOf, closeOpened, firstBytes, type Opened } from "../../dht/replica/opened.ts";
-import { joinedPieces } from "../../dht/replica/upload-buffers.ts";
+} from "../encryption/cipher.ts";
 import type { ObjectPart } from "../metadata/object-version.ts";
 
 type Reader = Pick<Get, "getCached" | "open" | "openRange">;

@@ -1,9 +1,9 @@
 import { CaskError, hasCode } from "../../core/errors.ts";
 import { type Put, tooFewReplicas } from "../../dht/blobs/put.ts";
-import { encryptedSize } from "../../dht/replica/cipher.ts";
 import { rowFingerprintOf } from "../../dht/replica/fingerprints.ts";
 import { encodeFooter } from "../../dht/replica/footer.ts";
 import { chunksOf, closeOpened } from "../../dht/replica/opened.ts";
+import { encryptedSize } from "../encryption/cipher.ts";
 import { needsKey } from "../encryption/hashes.ts";
 import {
   etagOf,

@@ -8,11 +8,11 @@ import { TemporaryCredentials } from "../../api/access/temporary-credentials.ts"
 import { WebIdentities, type WebIdentitiesOptions } from "../../api/access/web-identity.ts";
 import { BackupSeals } from "../../api/serving/backup-seals.ts";
 import { Worker } from "../../core/async/worker.ts";
+import { secretsOf } from "../../dht/node/settings.ts";
 import { BucketStatements } from "../../model/buckets/bucket-statements.ts";
 import { Logouts } from "../../model/iam/logouts.ts";
 import { LEASE_MS, StoredKeys } from "../../model/iam/stored-keys.ts";
 import { StoredPolicies } from "../../model/iam/stored-policies.ts";
-import { secretsOf } from "./members.ts";
 import type { NodeParts } from "./parts.ts";
 
 /** The parts that decide who may do what. */

@@ -15,6 +15,7 @@ import { BUILD } from "../../core/version.ts";
 import { Verifier } from "../../model/objects/verify/verifier.ts";
 import type { buildAccess } from "./access.ts";
 import type { ContinuousBackup } from "./backup/continuous-backup.ts";
+import { blobRulesOf } from "./blob-rules.ts";
 import type { Certificates } from "./certificates.ts";
 import type { DeclaredBuckets } from "./declared-buckets.ts";
 import type { buildEvents } from "./events.ts";
@@ -126,13 +127,13 @@ export function mainPortContexts(
   status: StatusContext,
   dashboard: LivePage,
 ): MainPortContexts {
-  const { config, members, replicas, objectLayer, guards, lostBlobs } = parts;
+  const { config, members, replicas, objectLayer, guards } = parts;
   const { cluster } = members;
-  const { get, put, removeReplica, journal, vouchServer } = parts.blobs;
+  const { get, put, removeReplica, ownSample, journal, vouchServer } = parts.blobs;
   const { sessions, logins, browsers } = guards;
   const actions = new Actions({ ...base, cluster, random: parts.random });
   const page = { ...base, actions, cluster, version: BUILD, settings: config.shown };
-  const blobs = { ...base, cluster, get, put, fates: replicas.fates, blobReads: parts.cleanUp.blobReads, lostBlobs };
+  const blobs = { ...base, cluster, get, put, fates: replicas.fates, rules: blobRulesOf(parts) };
   return {
     browsers,
     blobs,
@@ -149,12 +150,12 @@ export function mainPortContexts(
       ...base,
       actions,
       storedKeys: guards.storedKeys,
-      ...pick(members, "cluster", "placements"),
+      ...pick(members, "cluster", "heartbeat", "placements"),
       ...pick(replicas, "backend", "writes", "localPeer"),
       ...pick(objectLayer, "exchange", "decider", "comparison"),
       secrets: guards.secrets,
       removeReplica,
-      ownSample: parts.ownSample,
+      ownSample,
       vouchServer,
       siblingDrives: parts.machine.siblingDrives ?? new Map(),
       cleanUp: parts.cleanUp.participant,

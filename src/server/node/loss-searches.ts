@@ -1,11 +1,11 @@
 import { CACHE_BUCKET } from "../../api/access/access.ts";
 import { Worker } from "../../core/async/worker.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { LostFiles } from "../../dht/repair/lost-files.ts";
 import { isDeleteMarker } from "../../model/metadata/object-version.ts";
 import type { Objects } from "../../model/objects/objects.ts";
 import { LossRecords } from "../../model/objects/standalone/loss-records.ts";
 import { LostBlobs } from "../../model/objects/standalone/lost-blobs.ts";
+import { LostFiles } from "../../model/objects/verify/lost-files.ts";
 import type { NodeParts } from "./parts.ts";
 
 const LOOK_EVERY_MS = 1_000;

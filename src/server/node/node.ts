@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import type { IncomingMessage, RequestListener } from "node:http";
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { batched } from "../../api/http/server/batched.ts";
 import { HttpServer } from "../../api/http/server/server.ts";
 import { SEND_THREADS } from "../../api/http/transfer/send-threads.ts";
 import { s3Handler } from "../../api/s3/handler.ts";
-import { withS3Answers } from "../../api/s3/main-port.ts";
+import { answerMisdirected } from "../../api/s3/main-port.ts";
 import { formationOf } from "../../api/schemas/formation.ts";
 import { audited } from "../../api/serving/audit/audit.ts";
 import type { BaseContext, StatusContext } from "../../api/serving/context.ts";
@@ -31,6 +31,7 @@ import { loadLateModules } from "../../core/runtime/late.ts";
 import { READS_PER_REPLICA } from "../../core/threads/read-limit.ts";
 import { BUILD } from "../../core/version.ts";
 import { Identity } from "../../dht/cluster/identity.ts";
+import { thisMachine } from "../../dht/node/machine.ts";
 import { answeringChallenges } from "../../dht/peer/proof.ts";
 import { PinnedFolders } from "../../dht/storage/fs/pinned-folders.ts";
 import { type OpenedBackend, openBackend } from "../../dht/storage/open.ts";
@@ -46,7 +47,6 @@ import { DriveListener } from "./drive-listener.ts";
 import { buildEvents } from "./events.ts";
 import { addGauges } from "./gauges.ts";
 import { buildLossSearches } from "./loss-searches.ts";
-import { thisMachine } from "./machine.ts";
 import { type FinishedTakeover, MinioWatch, volumeOf } from "./minio-watch.ts";
 import { openMetadataStore } from "./objects.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "./parts.ts";
@@ -265,16 +265,7 @@ async function withServers(
       await parts.certificates.reload(listening(servers));
       if (read) renewSettings(read);
     },
-    async stop() {
-      parts.certificates.stop();
-      await parts.continuousBackup.stop();
-      await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
-      built.objectLayer.objects.feed.stop();
-      parts.blobCounter.stop();
-      await stopParts(parts, () => stopServers(servers));
-      await parts.auditFile?.stop();
-      await folders.close();
-    },
+    stop: () => stop(parts, servers).then(() => folders.close()),
   };
 }
 
@@ -331,6 +322,16 @@ async function start(parts: Parts, servers: Servers) {
   log.info({}, summaryOf(config, cluster.view()));
   log.info({ uuid: cluster.uuid, ...ports, store, version: BUILD }, `node ${cluster.uuid} serves ${url}`);
   return { port, s3ApiPort };
+}
+
+async function stop(parts: Parts, servers: Servers): Promise<void> {
+  parts.certificates.stop();
+  await parts.continuousBackup.stop();
+  await parts.stopWebhooks(); // before the node leaves, and another one goes on from its cursors
+  parts.objectLayer.objects.feed.stop();
+  parts.blobCounter.stop();
+  await stopParts(parts, () => stopServers(servers));
+  await parts.auditFile?.stop();
 }
 
 type Servers = Awaited<ReturnType<typeof buildServers>>;
@@ -398,10 +399,12 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
       ? undefined
       : new HttpServer({ ...listening, host: ownHost, port, portSetting, handler, ...(address && BEHIND_SUPERVISOR) });
   };
-  const mainHandler = builtAtFirstUse(async () => (await loadMainApi()).createRequestHandler(contexts));
-  const cockatielHandler = builtAtFirstUse(async () => (await loadCockatielApi()).cockatielHandler(contexts.files));
   const forS3 = s3Context(parts, base, status);
-  const handler = wrapped("main", withS3Answers(forS3, config.CASK_S3_API_PORT, mainHandler));
+  const answersInstead = (req: IncomingMessage, res: ServerResponse) =>
+    answerMisdirected(forS3, config.CASK_S3_API_PORT, req, res);
+  const mainHandler = builtAtFirstUse(async () => (await loadMainApi()).createRequestHandler(contexts, answersInstead));
+  const cockatielHandler = builtAtFirstUse(async () => (await loadCockatielApi()).cockatielHandler(contexts.files));
+  const handler = wrapped("main", mainHandler);
   const fastPath =
     base.access.areBlobsPublic && !auditFile ? (await loadMainApi()).fastPathOf(contexts.blobs) : undefined;
   const s3Release = Promise.withResolvers<void>();

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Config } from "../../config/config.ts";
 import { CaskError, messageOf } from "../../core/errors.ts";
+import { secretsOf } from "../../dht/node/settings.ts";
 import { rootKeyOf } from "../../model/objects/backup-secret.ts";
 import type { Parts } from "./contexts.ts";
-import { secretsOf } from "./members.ts";
 
 /**
  * Returns a function that changes cluster secrets, keys, webhooks, CASK_STALE_READS and the rates of repair and

@@ -5,6 +5,8 @@ import type { Clock } from "../../core/async/clock.ts";
 import { Worker } from "../../core/async/worker.ts";
 import type { Key } from "../../core/key.ts";
 import { FIRST_KEY, keyAfter } from "../../core/key-range.ts";
+import type { Members } from "../../dht/node/members.ts";
+import type { Replicas } from "../../dht/node/replicas.ts";
 import type { ForegroundLoad } from "../../dht/repair/foreground-load.ts";
 import { describeReplica } from "../../dht/replica/describe.ts";
 import type { Inventory } from "../../dht/storage/inventory.ts";
@@ -17,8 +19,6 @@ import { isPostgres } from "../../model/sql-index/postgres-address.ts";
 import { isoTime, SqlIndex } from "../../model/sql-index/sql-index.ts";
 import { checksumOfParts, type NodeState } from "../../model/sql-index/tables.ts";
 import type { NodeDependencies } from "./dependencies.ts";
-import type { Members } from "./members.ts";
-import type { Replicas } from "./replicas.ts";
 
 const WRITE_EVERY_MS = 1_000;
 

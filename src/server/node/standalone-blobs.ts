@@ -1,20 +1,17 @@
 import type { Key } from "../../core/key.ts";
 import { BlobCounter } from "../../dht/blobs/counter.ts";
 import { BlobListing } from "../../dht/blobs/listing.ts";
-import { OwnSample } from "../../dht/blobs/own-sample.ts";
 import { BlobVerifier } from "../../model/objects/standalone/blob-verifier.ts";
 import type { NodeParts } from "./parts.ts";
 
 /** What operators use to list, count and verify the blobs that were stored by their hash. */
-export function buildStandaloneBlobs({ members, replicas, blobs, metastore, clock, log }: NodeParts) {
+export function buildStandaloneBlobs({ members, blobs, metastore, clock, log }: NodeParts) {
   const { cluster } = members;
-  const { get } = blobs;
+  const { get, ownSample } = blobs;
   const view = () => cluster.view();
   const rebuilding = () => cluster.rebuilding();
   const isDeleted = (key: Key) => metastore.isDeleted(key);
-  const ownSample = new OwnSample({ backend: replicas.backend, localPeer: replicas.localPeer, isDeleted, clock });
   return {
-    ownSample,
     blobListing: new BlobListing({ view, rebuilding, get, isDeleted, clock }),
     blobCounter: new BlobCounter({ view, rebuilding, ownSample, clock, log }),
     blobVerifier: new BlobVerifier({ metastore, view, get }),

@@ -1,28 +1,23 @@
 import type { Worker } from "../../core/async/worker.ts";
 import type { Key } from "../../core/key.ts";
-import type { Cluster, ClusterHooks } from "../../dht/cluster/cluster.ts";
-import type { IdentityHooks } from "../../dht/cluster/identity.ts";
-import type { AntiEntropy } from "../../dht/repair/anti-entropy.ts";
-import type { RepairQueueHooks } from "../../dht/repair/repair-queue.ts";
-import type { LocalPeerHooks } from "../../dht/replica/local-peer.ts";
-import type { WriteState, WriteStateHooks } from "../../dht/replica/write-state.ts";
-import type { InventoryHooks } from "../../dht/storage/inventory.ts";
+import type { Dht } from "../../dht/node/dht.ts";
+import type { UpperLayer } from "../../dht/node/upper-layer.ts";
 import type { StoredKeys } from "../../model/iam/stored-keys.ts";
 import type { ExchangeHooks } from "../../model/metadata/replication/exchange.ts";
 import type { GenerationToken } from "../../model/metadata/replication/generation-token.ts";
 import type { Replicator } from "../../model/metadata/replication/replicator.ts";
-import type { MetadataHooks } from "../../model/metadata/store/metadata-store.ts";
+import type { MetadataHooks, MetadataStore } from "../../model/metadata/store/metadata-store.ts";
 import { type FullDisk, isQuorumFull } from "../../model/objects/gc/full-disk.ts";
 import type { GarbageCollectorHooks } from "../../model/objects/gc/garbage-collector.ts";
+import { isOfLiveVersion } from "../../model/objects/gc/replica-footers.ts";
 import type { SpaceReclaimer } from "../../model/objects/gc/space-reclaimer.ts";
 import type { LostBlobs } from "../../model/objects/standalone/lost-blobs.ts";
+import { storedFates } from "../../model/objects/standalone/stored-fates.ts";
 
 interface WiredParts {
-  readonly cluster: Cluster;
-  readonly writes: WriteState;
+  readonly dht: Dht;
   readonly fullDisk: FullDisk;
   readonly reclaimer: SpaceReclaimer;
-  readonly antiEntropy: AntiEntropy;
   readonly objectLayer: {
     readonly replicator: Replicator;
     readonly generationToken: GenerationToken;
@@ -31,8 +26,7 @@ interface WiredParts {
     rebuildOldCopy(): void;
   };
   readonly purgeWorker: Worker;
-  /** Null without gossip. */
-  readonly announceWorker: Worker | null;
+  readonly onSpaceChecked: () => Promise<void>;
   /** Null without CASK_INDEX. */
   readonly index: { noteReplica(key: Key): void } | null;
 }
@@ -59,53 +53,17 @@ export class Wiring {
     freeSpace: (ballast) => this.parts?.fullDisk.freeSpace(ballast) ?? Promise.resolve(false),
     refreshRoom: () => this.parts?.fullDisk.refresh() ?? Promise.resolve(),
     onFull: () => this.parts?.fullDisk.noteFull(),
-    isJustFilled: () => this.parts?.writes.isJustFilled ?? false,
-    isLive: (uuid) => this.parts === null || this.parts.cluster.view().node(uuid)?.live === true,
+    isJustFilled: () => this.parts?.dht.replicas.writes.isJustFilled ?? false,
+    isLive: (uuid) => this.parts === null || this.parts.dht.members.cluster.view().node(uuid)?.live === true,
     isQuorumFull: () => {
       if (this.parts === null) return false;
-      const { cluster, objectLayer } = this.parts;
-      return isQuorumFull(cluster.view(), () => objectLayer.replicator.voting());
+      const { dht, objectLayer } = this.parts;
+      return isQuorumFull(dht.members.cluster.view(), () => objectLayer.replicator.voting());
     },
   };
 
   readonly backend = {
-    onRecordMissing: () => this.parts?.antiEntropy.audit.suspect(),
-  };
-
-  readonly inventory: InventoryHooks = {
-    onChange: (key) => this.parts?.index?.noteReplica(key),
-    onQuarantine: (key) => void this.receivers.lostBlobs?.noteQuarantined(key),
-    onLoss: (key, loss) => this.parts?.antiEntropy.noteLoss(key, loss),
-  };
-
-  readonly identity: IdentityHooks = {
-    onChange: () => this.parts?.announceWorker?.wake(),
-  };
-
-  readonly writes: WriteStateHooks = {
-    makeRoom: (sizeBytes) => this.parts?.reclaimer.makeRoom(sizeBytes) ?? Promise.resolve(),
-    onShortageChange: () => this.parts?.announceWorker?.wake(),
-    sparesHistory: () => this.parts?.reclaimer.sparesHistory ?? false,
-  };
-
-  readonly localPeer: LocalPeerHooks = {
-    otherHolders: (key) => {
-      if (this.parts === null) return [];
-      const view = this.parts.cluster.view();
-      // A Go node would have to send the whole blob for each range.
-      const others = view.order(key).filter(({ uuid, peer }) => uuid !== view.self && !peer.isGo);
-      return others.slice(0, 2 * view.maxReplication).map(({ peer }) => peer);
-    },
-  };
-
-  readonly repairQueue: RepairQueueHooks = {
-    onAdd: () => this.parts?.antiEntropy.repairWorker.wake(),
-  };
-
-  readonly cluster: ClusterHooks = {
-    onViewChange: () => this.parts?.antiEntropy.reconcileWorker.wake(),
-    onMeeting: () => this.parts?.objectLayer.pullIfIncomplete(),
-    onSpreadChange: () => this.parts?.announceWorker?.wake(),
+    onRecordMissing: () => this.parts?.dht.antiEntropy.audit.suspect(),
   };
 
   readonly exchange: ExchangeHooks = {
@@ -116,6 +74,27 @@ export class Wiring {
   readonly collector: GarbageCollectorHooks = {
     onCollected: () => this.parts?.purgeWorker.wake(),
   };
+
+  /** What the blob cluster learns of the metadata and the objects. */
+  upperLayerOf(metastore: MetadataStore): UpperLayer {
+    const { backlog, room } = metastore;
+    return {
+      fates: storedFates(metastore),
+      hasData: () => metastore.table.greatestId() !== null,
+      metadata: room,
+      reservedBytes: () => Math.max(backlog.reservedBytes, room.wantedBytes),
+      makeRoom: (sizeBytes) => this.parts?.reclaimer.makeRoom(sizeBytes) ?? Promise.resolve(),
+      sparesHistory: () => this.parts?.reclaimer.sparesHistory ?? false,
+      onMeeting: () => this.parts?.objectLayer.pullIfIncomplete(),
+      onReplicaChange: (key) => this.parts?.index?.noteReplica(key),
+      onQuarantine: (key) => void this.receivers.lostBlobs?.noteQuarantined(key),
+      onSpaceChecked: () => this.builtParts.onSpaceChecked(),
+      pendingResignation: () => this.builtParts.objectLayer.replicator.pendingResignation(),
+      fetchBans: () => this.builtParts.objectLayer.replicator.pull("all"),
+      pushMetadata: (uuid) => this.builtParts.objectLayer.replicator.pushTo(uuid),
+      isInUse: (key) => isOfLiveVersion({ backend: this.builtParts.dht.replicas.backend, metastore }, key),
+    };
+  }
 
   connect<Name extends keyof Receivers>(name: Name, receiver: NonNullable<Receivers[Name]>): void {
     this.receivers[name] = receiver;
@@ -129,5 +108,11 @@ export class Wiring {
 
   private get parts(): WiredParts | null {
     return this.receivers.parts;
+  }
+
+  /** For the calls of workers, which start only when the node is built. */
+  private get builtParts(): WiredParts {
+    if (this.parts === null) throw new Error("a worker runs before its node is built");
+    return this.parts;
   }
 }

@@ -18,6 +18,7 @@ import { restoreInParts } from "../../../src/api/serving/earlier-files.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { listOf } from "../../conformance/steps.ts";
+import { NO_RULES } from "../../support/fakes/bare-dht.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { outcomeOf, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
 import { signedHeaders } from "../../support/s3/signed-request.ts";
@@ -75,9 +76,7 @@ describe.each([
       done: getBlob(
         stub({
           get,
-          objects: { bans: { assertAllowed } },
-          blobReads: { note: async () => undefined },
-          access: { mayEverybody: () => true },
+          rules: { ...NO_RULES, assertNotBanned: assertAllowed },
         }),
         request(method, headers),
         res,

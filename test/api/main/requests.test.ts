@@ -1,6 +1,7 @@
 import { connect } from "node:net";
-import { expectedBy, needsContent } from "../../../src/api/http/transfer/preconditions.ts";
+import { needsContent } from "../../../src/api/http/transfer/preconditions.ts";
 import { methodsOf, ROUTES } from "../../../src/api/schemas/routes.ts";
+import { expectedBy } from "../../../src/api/serving/write-conditions.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { PATH } from "../../../src/dht/peer/protocol.ts";
 import type { Precondition } from "../../../src/model/objects/conditional-writes.ts";

@@ -1,6 +1,7 @@
+import type { ActionState } from "../../../src/api/serving/actions.ts";
 import { Actions, REMEMBERED_MAX_COUNT } from "../../../src/api/serving/actions.ts";
 import { CaskError } from "../../../src/core/errors.ts";
-import type { ActionState } from "../../../src/dht/peer/peer.ts";
+import { messengerOf } from "../../support/fakes/messenger.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
 const REQUEST = { method: "DELETE", url: "/files/docs/a", headers: { authorization: "alice" } };
@@ -16,7 +17,7 @@ function actionsWith(...answers: (ActionState | Error)[]): Actions {
   return new Actions(
     stub({
       access: { keyFor: ({ headers }: typeof REQUEST) => ({ name: headers.authorization }) },
-      cluster: { view: () => ({ nodes: [{ live: true, peer: { askAboutAction } }] }) },
+      cluster: { view: () => ({ nodes: [{ live: true, peer: { member: messengerOf(stub({ askAboutAction })) } }] }) },
       clock: {
         nowMs: () => nowMs,
         async sleep(ms: number) {

@@ -1,7 +1,7 @@
+import type { NodeSpace } from "../../../src/api/schemas/overview.ts";
 import { clusterSpaceOf, shortfallWithout } from "../../../src/api/status/capacity.ts";
 import { ownSpace } from "../../../src/api/status/space.ts";
 import type { Survey } from "../../../src/api/status/survey.ts";
-import type { NodeSpace } from "../../../src/dht/peer/overview-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";
 
 /** 120 blobs of 10 bytes. */

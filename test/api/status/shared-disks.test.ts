@@ -1,6 +1,6 @@
+import type { NodeReport } from "../../../src/api/schemas/overview.ts";
 import { sharedDiskRisk } from "../../../src/api/status/health/shared-disks.ts";
 import type { Status } from "../../../src/api/status/status.ts";
-import type { NodeReport } from "../../../src/dht/peer/overview-protocol.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { surveyOf } from "../../support/fakes/surveys.ts";
 

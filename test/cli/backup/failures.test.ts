@@ -107,7 +107,7 @@ describe("with a file and a blob", () => {
     const send: Transfer = async (path, request) => {
       if (path === "/backup/?blobs") return listOf({ keys }, { done: true });
       if (path === "/files-lost/") return listOf({ done: true });
-      return path === "/backup/?versions&bans&encrypted&rewritten&position"
+      return path === "/backup/?versions&bans&position"
         ? listOf(...names, { done: true })
         : transfer(path.includes(BLOB) ? "a blob" : "file", request);
     };

@@ -30,7 +30,6 @@ function setUp({ count = 3, writeQuorum = 2 } = {}) {
     slowPeers: new SlowPeers(clock),
     lateUploads: new LateUploads(BACKLOG_BYTES),
     inTransit: new InTransit(),
-    onUnchecked: jest.fn(),
     onFailed: jest.fn(),
     onUnderReplicated: jest.fn(),
   };

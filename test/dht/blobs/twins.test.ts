@@ -1,4 +1,4 @@
-import { CaskError, PeerRefusal } from "../../../src/core/errors.ts";
+import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import { REJECTED_UPLOADS_MAX_COUNT, RejectedUploads } from "../../../src/dht/blobs/rejected-uploads.ts";
 import { replicate } from "../../../src/dht/blobs/replicate.ts";
@@ -215,12 +215,12 @@ describe("the list of failed uploads", () => {
     expect(file.write).not.toHaveBeenCalled();
   });
 
-  test("does not wait for a node that is too old to withdraw a replica", async () => {
+  test("does not wait for a Go node, which cannot withdraw a replica", async () => {
     const { c, upload, openCount, log } = setUp({ a: ORIGINAL, b: ORIGINAL }, "a");
-    jest.spyOn(c, "withdraw").mockRejectedValue(new PeerRefusal("PEER_FAILED", "405", "BAD_METHOD"));
+    Object.assign(c, { withdraw: undefined });
     await upload(TWIN);
     expect(openCount()).toBe(0);
-    expect(log.error).toHaveBeenCalledWith({ key: KEY, node: "c" }, expect.stringContaining("too old"));
+    expect(log.error).toHaveBeenCalledWith({ key: KEY, node: "c" }, expect.stringContaining("Go node"));
   });
 
   test("gives up on a replica that stays unreadable for an hour", async () => {

@@ -25,7 +25,7 @@ const SELF = {
   uuid: "self",
   base_url: "http://self",
   store: "own-store",
-  version: "0.10.0",
+  version: "0.11.0",
   start_nonce: "own-nonce",
   started_ms: 5_000,
   points: 128,
@@ -307,7 +307,7 @@ describe("the node info", () => {
       access_keys: "",
       base_url: "http://self",
       writeable: true,
-      version: "0.10.0",
+      version: "0.11.0",
       store: "own-store",
       start_nonce: "own-nonce",
       started_ms: 5_000,
@@ -399,7 +399,7 @@ describe("members", () => {
         zone: "",
         replication: 2,
         leastReplicas: 2,
-        version: "0.10.0",
+        version: "0.11.0",
       },
     ]);
     expect(ring.lines.map(({ message }) => message)).toEqual([

@@ -3,7 +3,6 @@ import { Cluster } from "../../../src/dht/cluster/cluster.ts";
 import { Coordinator } from "../../../src/dht/cluster/coordinator.ts";
 import type { MemberState } from "../../../src/dht/cluster/membership.ts";
 import { Placements } from "../../../src/dht/cluster/placements.ts";
-import type { MemberRequests } from "../../../src/dht/peer/peer.ts";
 import type { NodeInfo } from "../../../src/dht/peer/protocol.ts";
 import { idOf, makeTables, PARTITIONS_COUNT, type PlacementTable, uuidsIn } from "../../../src/dht/placement/table.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
@@ -42,7 +41,7 @@ class TestNode {
         uuid,
         base_url: `http://${uuid}`,
         store: `store of ${uuid}`,
-        version: "0.10.0",
+        version: "0.11.0",
         start_nonce: uuid,
         started_ms: 0,
         points: 64,
@@ -59,10 +58,7 @@ class TestNode {
       known: { members: [], forgotten: [], leastReplicas: null },
       isNew: true,
       save: async () => undefined,
-      makePeer: ({ uuid: other }) => {
-        const member = { fetchTable: async () => at.tableOf(other) } as unknown as MemberRequests;
-        return Object.assign(new FakePeer(other), { member });
-      },
+      makePeer: ({ uuid: other }) => Object.assign(new FakePeer(other), { fetchTable: async () => at.tableOf(other) }),
       clock,
       log,
     });
@@ -255,7 +251,7 @@ describe("a coordinator", () => {
 
   function setUp(usesTable = true) {
     const fetchTable = jest.fn();
-    const view = { self: "a", replication: 1, order: () => [], node: () => ({ peer: { member: { fetchTable } } }) };
+    const view = { self: "a", replication: 1, order: () => [], node: () => ({ peer: { fetchTable } }) };
     const members = () =>
       ["alive", "dead"].map((state) => ({ state, nodeInfo: { base_url: "B", placement: idOf(TABLES.next) } }));
     const options = {

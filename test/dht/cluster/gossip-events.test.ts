@@ -38,7 +38,7 @@ function setUp() {
       JSON.stringify(
         info && {
           secret,
-          nodeInfo: { uuid: "b", base_url: "B", start_nonce: "1", store: "v", version: "0.10.0", ...info },
+          nodeInfo: { uuid: "b", base_url: "B", start_nonce: "1", store: "v", version: "0.11.0", ...info },
         },
       ),
     );

@@ -1,5 +1,5 @@
 import * as fc from "fast-check";
-import { GOSSIP_METADATA_REST_BYTES } from "../../../src/config/rules.ts";
+import { GOSSIP_METADATA_REST_BYTES } from "../../../src/core/limits.ts";
 import { encodeMetadata, parseMetadata } from "../../../src/dht/cluster/metadata.ts";
 import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
 
@@ -17,11 +17,9 @@ test("rounds free space, and keeps unknown free space unknown", () => {
   expect([told(7.9 * GIB), told(0), told(null)]).toEqual([7 * GIB, 0, null]);
 });
 
-test("reads that a drive has no room for metadata, also in the form of 0.10", () => {
+test("reads that a drive has no room for metadata", () => {
   const bytes = encodeMetadata(nodeInfoOf("a", { shortage: "metadata" }), undefined);
   expect(parseMetadata(bytes)?.nodeInfo.shortage).toBe("metadata");
-  const previous = JSON.stringify({ ...JSON.parse(bytes.toString()), g: "rescue", w: 1 });
-  expect(parseMetadata(Buffer.from(previous))?.nodeInfo.shortage).toBe("metadata");
 });
 
 test("contains the secret only if Go nodes must read it", () => {

@@ -22,7 +22,7 @@ const infoOf = (uuid: string, more = {}) =>
     uuid,
     base_url: `http://${uuid}`,
     store: uuid,
-    version: "0.10.0",
+    version: "0.11.0",
     start_nonce: "m",
     started_ms: 5,
     gossip_address: "b:1",

@@ -128,15 +128,15 @@ test("members.json records that the members have data", async () => {
 test.each(["url", "gossipAddress"] as const)("a node of version 0.9 that joins by %s counts as down", async (by) => {
   network = new ClusterNetwork();
   const current = await network.node({ uuid: "current", seeds: [] });
-  network.version = "0.9.0";
+  network.version = "0.10.0";
   await network.node({ uuid: "old", seeds: [current[by]] });
   await network.pass(20_000);
-  expect(current.cluster.view().node("old")).toMatchObject({ version: "0.9.0", live: false, writeable: false });
+  expect(current.cluster.view().node("old")).toMatchObject({ version: "0.10.0", live: false, writeable: false });
 });
 
 test.each([true, false])("a node with data counts a later node of 0.9 only if it is a seed: %s", async (isSeed) => {
   const { p0 } = await twoClusters();
-  const old = nodeInfoOf("old", { version: "0.9.0" });
+  const old = nodeInfoOf("old", { version: "0.10.0" });
   const own = { ...p0.cluster.nodeInfo(), seeds: isSeed ? [old.base_url] : [] };
   expect(own.has_data).toBe(true);
   jest.spyOn(p0.cluster, "nodeInfo").mockReturnValue(own);
@@ -146,9 +146,9 @@ test.each([true, false])("a node with data counts a later node of 0.9 only if it
 
 test.each(["url", "gossipAddress"] as const)("a node that finds only version 0.9 by %s does not join", async (by) => {
   network = new ClusterNetwork();
-  network.version = "0.9.0";
-  const old = await network.node({ uuid: "old", seeds: [] });
   network.version = "0.10.0";
+  const old = await network.node({ uuid: "old", seeds: [] });
+  network.version = "0.11.0";
   const current = await network.node({ uuid: "current", seeds: [old[by]] });
   await network.pass(20_000);
   expect(current.cluster.joined).toBe(false);

@@ -2,16 +2,10 @@ import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { keyOfBytes } from "../../../src/core/key.ts";
-import { Membership } from "../../../src/dht/cluster/membership.ts";
-import { encodeMetadata } from "../../../src/dht/cluster/metadata.ts";
-import { isOlderMember } from "../../../src/dht/cluster/older-members.ts";
-import type { GossipMember } from "../../../src/dht/gossip/swim/types.ts";
 import { HttpPeer } from "../../../src/dht/peer/http-peer.ts";
 import { NodeClient } from "../../../src/dht/peer/node-client.ts";
 import { answeringChallenges } from "../../../src/dht/peer/proof.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
-import { stub } from "../../support/fakes/stub.ts";
-import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
 
 const SECRET = "the node secret";
 const KEY = keyOfBytes(Buffer.from("a blob"));
@@ -20,7 +14,6 @@ let server: Server;
 let url: string;
 let handler: RequestListener;
 let seen: IncomingHttpHeaders[];
-let isKnownAsOlder: boolean;
 let client: NodeClient;
 let peer: HttpPeer;
 
@@ -31,15 +24,13 @@ const hasSentSecret = () => JSON.stringify(seen).includes(SECRET);
 
 beforeEach(async () => {
   seen = [];
-  isKnownAsOlder = false;
   server = createServer((req, res) => {
     seen.push(req.headers);
     handler(req, res);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const trust = { nodeSecret: () => SECRET, isOlderMember: () => isKnownAsOlder };
-  const options = { ...trust, authorities: undefined, clock: new ManualClock() };
+  const options = { nodeSecret: () => SECRET, authorities: undefined, clock: new ManualClock() };
   client = new NodeClient(options);
   peer = new HttpPeer({ ...options, uuid: "other", baseUrl: url, batches: false });
 });
@@ -55,7 +46,7 @@ const askBothWays = () => Promise.allSettled([post(), peer.get(KEY)]);
 test.each<[string, RequestListener, string]>([
   ["another program", absent, "is it a cask node?"],
   ["a node with another secret", nodeWith("another secret"), "must be the same on all nodes"],
-  ["an older node that is no member", olderNode, "upgrade it first"],
+  ["a node of 0.10", olderNode, "upgrade it first"],
   [
     "a program that repeats the challenge",
     (req, res) => res.setHeader("x-cask-proof", String(req.headers["x-cask-challenge"]).split(".")[1]!).end(),
@@ -100,41 +91,4 @@ test("a client without the secret gets no proof", async () => {
   const answer = await fetch(url, { headers: { "x-cask-challenge": "a-nonce.a-guess" } });
   expect(answer.status).toBe(403);
   expect(answer.headers.get("x-cask-proof")).toBe("none");
-});
-
-test("the address of an older member gets the secret only while it answers like one", async () => {
-  isKnownAsOlder = true;
-  handler = absent;
-  await askBothWays();
-  expect(hasSentSecret()).toBe(false);
-  handler = olderNode;
-  expect((await post()).status).toBe(403);
-  expect(hasSentSecret()).toBe(true);
-});
-
-describe("a member counts as older", () => {
-  const older = nodeInfoOf("a", { version: "0.10.0" });
-  const upgraded = { ...older, gives_proof: true };
-
-  test.each([
-    [true, "alive", older],
-    [false, "suspect", older],
-    [false, "dead", older],
-    [false, "alive", upgraded],
-    [false, "alive", { ...older, base_url: "http://moved:8080" }],
-  ] as const)("%s if gossip reports it as %s (%#)", (expected, state, nodeInfo) => {
-    const membership = new Membership([], 0);
-    membership.observed(nodeInfo, state, 0);
-    const gossiped = stub<GossipMember>({ state, meta: encodeMetadata(nodeInfo, undefined) });
-    expect(isOlderMember(older.base_url, membership.all(), [gossiped])).toBe(expected);
-  });
-
-  test.each([
-    [true, older],
-    [false, upgraded],
-  ])("%s after a restart, by what it last announced", (expected, nodeInfo) => {
-    const before = new Membership([], 0);
-    before.observed(nodeInfo, "alive", 0);
-    expect(isOlderMember(older.base_url, new Membership(before.known(), 0).all(), [])).toBe(expected);
-  });
 });

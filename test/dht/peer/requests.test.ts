@@ -5,24 +5,13 @@ import type { VouchRequest } from "../../../src/dht/peer/peer.ts";
 import { sourceOfBytes } from "../../../src/dht/peer/peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending } from "../../support/fakes/stub.ts";
-import { HEADER } from "../../support/metadata/header.ts";
 import { answer, error, KEY, OtherNode, source, until } from "../../support/processes/other-node.ts";
 import { collect } from "../../support/storage/store-blob.ts";
 
 const other = new OtherNode();
 const ALL: KeyRange = { from: KEY, to: undefined };
 const VOUCH: VouchRequest = { nonce: "n", ring: "r", replication: 2, maxReplication: 3, keys: [KEY] };
-const PLACE = { bucket: "docs", name: "a" };
-const COMPARED = { after: PLACE, until: null, digest: "d" };
-const QUERY = {
-  member: "a",
-  seen: {},
-  lacksNames: true,
-  kind: "file",
-  ...{ bucket: "docs", prefix: "a", delimiter: "", from: "", limit: 1 },
-} as const;
-const CHANGE = { bucket: "docs", name: "a", expected: "absent", id: null, from: "a" };
-const NAMES = { files: [], folders: [], next: null, last: "" };
+const MESSAGE = { path: "/local/greeting/", parseRequest: (json: object) => json, parseAnswer: Object.keys };
 
 /** The method, where its request goes, what it sends, what the node answers, and the result. */
 test.each<[string, (peer: HttpPeer) => Promise<unknown>, string, object, object, unknown]>([
@@ -42,17 +31,7 @@ test.each<[string, (peer: HttpPeer) => Promise<unknown>, string, object, object,
     { keys: [KEY], more: false },
     { keys: [KEY], more: false },
   ],
-  [
-    "announceChanges",
-    (peer) => peer.announceChanges({ from: "a", header: HEADER }),
-    "announce",
-    { from: "a", header: HEADER },
-    { seen: { s: 1 } },
-    { seen: { s: 1 } },
-  ],
-  ["changeFile", (peer) => peer.changeFile(CHANGE), "change-file", CHANGE, { copies: 2 }, 2],
-  ["queryMetadata", (peer) => peer.queryMetadata(QUERY), "names", QUERY, NAMES, NAMES],
-  ["compareMetadata", (peer) => peer.compareMetadata(COMPARED), "compare-names", COMPARED, { versions: null }, null],
+  ["a message", (peer) => peer.member.ask(MESSAGE, { from: "a" }), "greeting", { from: "a" }, { hello: 1 }, ["hello"]],
   ["fetchTable", (peer) => peer.fetchTable(), "placement", {}, { table: { id: 1 } }, { id: 1 }],
 ])("%s asks the node, and returns its answer", async (_name, call, path, body, json, result) => {
   const bodies: string[] = [];
@@ -84,20 +63,10 @@ test.each<[string, (peer: HttpPeer, signal: AbortSignal) => Promise<unknown>]>([
   ["put", (peer, signal) => peer.put(KEY, source, signal)],
   ["put from memory", (peer, signal) => peer.put(KEY, sourceOfBytes(Buffer.of(1)), signal)],
   ["get", (peer, signal) => peer.get(KEY, undefined, signal)],
-  ["overview", (peer, signal) => peer.overview(signal)],
-  ["announceChanges", (peer, signal) => peer.announceChanges({ from: "a", header: HEADER }, signal)],
+  ["a message", (peer, signal) => peer.member.ask(MESSAGE, {}, signal)],
 ])("%s rejects with the reason of its signal", async (_name, call) => {
   other.handler = (_req, res) => answer(res, 200, {}, "{}");
   await expect(call(other.peer(), AbortSignal.abort(new Error("enough")))).rejects.toThrow("enough");
-});
-
-test("an answer about names has at most 16 MiB", async () => {
-  const ask = (size: number) => {
-    other.handler = (_req, res) => answer(res, 200, {}, JSON.stringify(NAMES).padEnd(size));
-    return other.peer().queryMetadata(QUERY);
-  };
-  expect(await ask(16 * 2 ** 20)).toEqual(NAMES);
-  await expect(ask(16 * 2 ** 20 + 1)).rejects.toThrow("too long");
 });
 
 test("an answer counts only from the intended node, and until the peer is closed", async () => {
@@ -105,7 +74,7 @@ test("an answer counts only from the intended node, and until the peer is closed
   other.handler = (_req, res) => answer(res, 200, { "x-cask-node": "somebody" }, "{}");
   await expect(peer.fetchTable()).rejects.toMatchObject({ code: "WRONG_NODE" });
   other.handler = (_req, res) => error(res, 412, "PRECONDITION_FAILED");
-  await expect(peer.changeFile(CHANGE)).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
+  await expect(peer.member.ask(MESSAGE, {})).rejects.toMatchObject({ code: "PRECONDITION_FAILED" });
   await peer.close();
   for (let i = 0; i < 3; i++) {
     expect(peer.unreachableBecause).toBeNull();

@@ -211,14 +211,14 @@ test.each([
   expect(ended.mock.calls).toEqual(Array(65).fill(["PEER_SLOW"]));
 });
 
-test("a line of the list of changes has at most 8 MiB", async () => {
-  const fetch = (size: number) =>
-    setUp(200, {}, [Buffer.from('{"versions":[]}'.padEnd(size)), Buffer.from("\n")]).peer.fetchChanges(
-      stub({}),
-      listOf,
-    );
-  expect(await fetch(8 * 2 ** 20)).toEqual([{ versions: [] }]);
-  await expect(fetch(8 * 2 ** 20 + 1)).rejects.toThrow("a line has more than");
+test("a part of an answer has at most the size that its message allows", async () => {
+  const message = { path: "/local/parts/", parseRequest: () => ({}), parseAnswer: () => ({}), maxBytes: 100 };
+  const ask = (size: number) => {
+    const { peer } = setUp(200, {}, [Buffer.from("{}".padEnd(size)), Buffer.from("\n")]);
+    return peer.member.askInParts(message, {}, listOf);
+  };
+  expect(await ask(100)).toEqual([{}]);
+  await expect(ask(101)).rejects.toThrow("a line has more than");
 });
 
 test("an error of a Go node is shortened, and a question about no keys needs no answer", async () => {

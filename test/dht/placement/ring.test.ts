@@ -1,10 +1,9 @@
 import { createHash } from "node:crypto";
 import * as fc from "fast-check";
 import HashRing from "hashring";
-import { SETTINGS } from "../../../src/config/settings.ts";
 import { type Key, keyOfHex } from "../../../src/core/key.ts";
 import type { PlacedNode, Segment } from "../../../src/dht/placement/placement.ts";
-import { Ring } from "../../../src/dht/placement/ring.ts";
+import { DEFAULT_POINTS, Ring } from "../../../src/dht/placement/ring.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 
 const sha1 = (text: string) => createHash("sha1").update(text).digest("hex");
@@ -92,7 +91,7 @@ test("the npm package hashring returns the same preference lists where its 32 bi
 });
 
 describe("balance", () => {
-  const POINTS = Number(SETTINGS.CASK_VNODES.default);
+  const POINTS = DEFAULT_POINTS;
   const RING = 2n ** 160n;
 
   /** Returns how many replicas the fullest node holds, as a multiple of the mean. */
@@ -151,9 +150,9 @@ describe("a node that joins", () => {
     const random = new SeededRandom(count);
     const placed = Array.from({ length: count }, () => ({
       uuid: random.uuid(),
-      points: Number(SETTINGS.CASK_VNODES.default),
+      points: DEFAULT_POINTS,
     }));
-    const newcomer = { uuid: random.uuid(), points: Number(SETTINGS.CASK_VNODES.default) };
+    const newcomer = { uuid: random.uuid(), points: DEFAULT_POINTS };
     const before = new Ring(placed);
     const after = new Ring([...placed, newcomer]);
     const keys = Array.from({ length: 10_000 }, (_, i): Key => keyOfHex(sha1(`key ${i}`)));

@@ -267,7 +267,7 @@ describe("with parts that do nothing", () => {
     expect(log.info).toHaveBeenCalledTimes(1);
     identity.incomplete = false;
     const wiring = unwired();
-    wiring.connect("parts", stub({ antiEntropy: service }));
+    wiring.connect(stub({ antiEntropy: service }));
     wiring.cluster.onViewChange();
     await runFor(0);
     expect(service.status().reconcile.passes).toBe(2);

@@ -18,8 +18,8 @@ let cluster: ProcessCluster;
 afterEach(() => cluster?.stop());
 afterAll(() => folders.removeAll());
 
-const reason = whyNoRelease("0.9.0");
-if (reason) console.log(`a node of 0.9.0: skipped, ${reason}`);
+const reason = whyNoRelease("0.10.0");
+if (reason) console.log(`a node of 0.10.0: skipped, ${reason}`);
 
 const statusOf = async (node: NodeProcess, name: string) => (await fetch(`${node.url}/files/docs/${name}`)).status;
 
@@ -42,10 +42,10 @@ function namesOnDisk(node: NodeProcess): unknown[] {
 }
 
 (reason ? test.skip : test)(
-  "a node of 0.9.0 gets no metadata, causes no wrong 404, is named in the status, and rejoins after its upgrade",
+  "a node of 0.10.0 gets no metadata, causes no wrong 404, is named in the status, and rejoins after its upgrade",
   async () => {
     const built = await folders.make();
-    buildRelease("0.9.0", built);
+    buildRelease("0.10.0", built);
     // With one replica, some blobs exist only on the node that stays behind.
     cluster = await ProcessCluster.prepare(3, { CASK_REPLICATION: "1", CASK_NAMES_QUORUM: "majority" });
     const [first, second, old] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
@@ -63,9 +63,9 @@ function namesOnDisk(node: NodeProcess): unknown[] {
 
     for (const node of [first, second]) {
       const { members, notices } = await node.json<StatusOfAll>("/status/?notices");
-      expect(members.find(({ uuid }) => uuid === old.name)).toMatchObject({ state: "dead", version: "0.9.0" });
+      expect(members.find(({ uuid }) => uuid === old.name)).toMatchObject({ state: "dead", version: "0.10.0" });
       const texts = notices.map(({ text }) => text).join("\n");
-      expect(texts).toContain(`${old.url} was last seen with cask 0.9.0, which is too old`);
+      expect(texts).toContain(`${old.url} was last seen with cask 0.10.0, which is too old`);
       expect(texts).toContain("Stop all nodes, upgrade them");
       const statuses = await Promise.all(keys.map(async (key) => (await fetchFile(node, key)).status));
       expect(new Set(statuses)).toEqual(new Set([200, 503]));

@@ -1,8 +1,8 @@
 import { SMALLEST_BYTES, setBudget } from "../../../src/core/memory/budget.ts";
-import type { ObjectLocation } from "../../../src/dht/peer/metadata-protocol.ts";
-import type { ChangesPart } from "../../../src/dht/peer/replication-protocol.ts";
 import { Buckets } from "../../../src/model/buckets/buckets.ts";
 import { partsOf } from "../../../src/model/metadata/internal-objects.ts";
+import type { ObjectLocation } from "../../../src/model/metadata/protocol/metadata-protocol.ts";
+import type { ChangesPart } from "../../../src/model/metadata/protocol/replication-protocol.ts";
 import type { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
 import { openMetadataStore } from "../../conformance/metadata-store.ts";
 import { outcomeOf } from "../../support/fakes/stub.ts";

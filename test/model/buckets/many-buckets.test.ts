@@ -4,11 +4,11 @@ import { Buckets } from "../../../src/model/buckets/buckets.ts";
 import { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
-import { unwired } from "../../support/fakes/unwired.ts";
+import { unwiredNode } from "../../support/fakes/unwired-node.ts";
 
 test("lists many buckets in steps, without the deleted ones", async () => {
   const services = { clock: new ManualClock(), random: new SeededRandom(1), log: silentLogger() };
-  const metastore = await MetadataStore.open({ hooks: unwired().metastore, path: ":memory:", ...services });
+  const metastore = await MetadataStore.open({ hooks: unwiredNode().metastore, path: ":memory:", ...services });
   const buckets = new Buckets(metastore);
   const names = Array.from({ length: 210 }, (_, i) => `bucket-${1_000 + i}`);
   for (const name of names) await buckets.set(name, { createdMs: 1 });

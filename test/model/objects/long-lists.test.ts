@@ -6,13 +6,13 @@ import { MetadataStore } from "../../../src/model/metadata/store/metadata-store.
 import { Lookup } from "../../../src/model/objects/lookup.ts";
 import { Steps } from "../../conformance/steps.ts";
 import { stub } from "../../support/fakes/stub.ts";
-import { unwired } from "../../support/fakes/unwired.ts";
+import { unwiredNode } from "../../support/fakes/unwired-node.ts";
 import { replicatorStub } from "../../support/metadata/replicator.ts";
 import { addObject } from "../../support/metadata/rows.ts";
 
 test("a list of large and expired entries lets other requests go on, and still has full pages", async () => {
   const metastore = await MetadataStore.open({
-    hooks: unwired().metastore,
+    hooks: unwiredNode().metastore,
     path: ":memory:",
     clock: new SystemClock(),
     random: new SystemRandom(),

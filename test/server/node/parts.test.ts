@@ -6,17 +6,18 @@ import { loadConfig } from "../../../src/config/config.ts";
 import { trustedAuthorities } from "../../../src/config/trust.ts";
 import { STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
 import { LateUploads } from "../../../src/dht/blobs/late-uploads.ts";
+import type { Building } from "../../../src/dht/node/dependencies.ts";
+import { thisMachine } from "../../../src/dht/node/machine.ts";
+import { buildMembers } from "../../../src/dht/node/members.ts";
+import { buildReplicas } from "../../../src/dht/node/replicas.ts";
+import { NO_UPPER_LAYER } from "../../../src/dht/node/upper-layer.ts";
 import { GoPeer } from "../../../src/dht/peer/go-peer.ts";
 import { parseNodeInfo } from "../../../src/dht/peer/protocol.ts";
 import { systemFiles } from "../../../src/dht/storage/fs/file-system.ts";
-import { MetadataRoom } from "../../../src/model/metadata/store/room.ts";
 import { Certificates } from "../../../src/server/node/certificates.ts";
-import type { NodeDependencies } from "../../../src/server/node/dependencies.ts";
+import { countersOf } from "../../../src/server/node/counters.ts";
 import { addGauges } from "../../../src/server/node/gauges.ts";
-import { thisMachine } from "../../../src/server/node/machine.ts";
-import { buildMembers } from "../../../src/server/node/members.ts";
 import { type NodeParts, startParts, stopParts } from "../../../src/server/node/parts.ts";
-import { buildReplicas } from "../../../src/server/node/replicas.ts";
 import { systemError } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
@@ -68,7 +69,7 @@ test("a node listens when it can answer, and gossips when it listens", async () 
 
 test.each([
   [500, 501],
-  [60_000, 2_007],
+  [60_000, 2_006],
 ])("if a late replica takes %i ms, a stopping node closes its connections after %i", async (ms, closedMs) => {
   const { clock, begun, parts, servers } = setUp();
   parts.blobs.lateUploads.tryAdd(1, clock.sleep(ms));
@@ -82,14 +83,14 @@ test("a node stops each part before those that it uses", async () => {
   await clock.advance(20);
   expect(begun).toEqual({
     workers: 0,
-    index: 1,
-    scrub: 2,
-    leave: 3,
-    servers: 4,
-    leases: 5,
-    gossip: 6,
-    members: 7,
-    known: 8,
+    scrub: 1,
+    leave: 2,
+    servers: 3,
+    leases: 4,
+    gossip: 5,
+    members: 6,
+    known: 7,
+    index: 8,
     token: 9,
     names: 10,
     storage: 11,
@@ -133,7 +134,7 @@ test("authorities are replaced in place, unless their file is invalid", async ()
 });
 
 describe("the parts of a node", () => {
-  async function dependenciesOf(close = { client: slow(), peer: slow() }) {
+  async function dependenciesOf(close = { client: slow(), peer: slow() }, metrics = new Metrics()) {
     const { config } = loadConfig({
       CASK_BACKEND: "memory",
       CASK_STATE_DIR: await folders.make(),
@@ -145,10 +146,12 @@ describe("the parts of a node", () => {
       makeClient: () => ({ close: close.client }),
       makePeer: () => ({ close: close.peer }),
     };
-    return stub<Required<NodeDependencies>>({
+    return stub<Building>({
       config,
       machine,
       wiring: unwired(),
+      upper: NO_UPPER_LAYER,
+      counters: countersOf(metrics),
       clock: new ManualClock(),
       random: new SeededRandom(1),
       log: spyLog(),
@@ -162,17 +165,7 @@ describe("the parts of a node", () => {
       segments: { hasLost: true, noteLoss: jest.fn().mockRejectedValue(systemError("EIO")) },
     };
     const replicas = await whileBlocked(opened.segments.noteLoss, () =>
-      buildReplicas(
-        dependencies,
-        stub(opened),
-        stub({
-          metastore: {
-            records: { cached: jest.fn() },
-            backlog: { reservedBytes: 0 },
-            room: new MetadataRoom(() => false, unwired().metastore),
-          },
-        }),
-      ),
+      buildReplicas(dependencies, stub(opened), { isAlone: true }),
     );
     expect(replicas).toMatchObject({ identity: { incomplete: true }, writes: { freeBytes: 7 } });
     expect(dependencies.log.error).toHaveBeenCalledTimes(1);
@@ -184,13 +177,11 @@ describe("the parts of a node", () => {
       const metrics = new Metrics();
       const close = { client: slow(), peer: slow() };
       const members = await buildMembers(
-        await dependenciesOf(close),
+        await dependenciesOf(close, metrics),
         stub({
-          metrics,
-          replicas: { identity: { uuid: "a" }, writes: {}, localPeer: {} },
+          replicas: { backend: {}, identity: { uuid: "a" }, writes: {}, localPeer: {} },
           known: { members: [] },
           knownMembers: { save: slow() },
-          hasData: () => false,
         }),
       );
       const counts = [];

@@ -8,6 +8,7 @@ import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 
 const folders = new TemporaryFolders();
 const wiring = new Wiring();
+const dhtWiring = () => wiring["builtParts"].dht.wiring;
 const newLimit = jest.spyOn(BackgroundRates.prototype, "newLimit");
 let settings: Record<string, string>;
 let node: CaskNode;
@@ -36,17 +37,17 @@ afterAll(async () => {
 
 test("reloaded rates reach all five limiters", async () => {
   await node.renew(() => loadConfig({ ...settings, CASK_REPAIR_RATE: "5MB", CASK_SCRUB_RATE: "7MB" }).config);
-  const [compaction, orphans, repair, scrub, handover] = newLimit.mock.results.map(({ value }) => value.bytesPerSecond);
+  const [compaction, repair, scrub, handover, orphans] = newLimit.mock.results.map(({ value }) => value.bytesPerSecond);
   expect({ compaction, repair, handover }).toEqual({ compaction: 5e6, repair: 5e6, handover: 5e6 });
   expect({ orphans, scrub }).toEqual({ orphans: 7e6, scrub: 7e6 });
 });
 
 test.each([
-  ["a queued blob", "repair", wiring.repairQueue.onAdd],
-  ["a new view", "reconcile", wiring.cluster.onViewChange],
-  ["a new spread", "announce", wiring.cluster.onSpreadChange],
-  ["a changed identity", "announce", wiring.identity.onChange],
-  ["a shortage of space", "announce", wiring.writes.onShortageChange],
+  ["a queued blob", "repair", () => dhtWiring().repairQueue.onAdd()],
+  ["a new view", "reconcile", () => dhtWiring().cluster.onViewChange()],
+  ["a new spread", "announce", () => dhtWiring().cluster.onSpreadChange()],
+  ["a changed identity", "announce", () => dhtWiring().identity.onChange()],
+  ["a shortage of space", "announce", () => dhtWiring().writes.onShortageChange()],
   ["a finished collection", "purge", wiring.collector.onCollected],
   ["a corrupt record", "compare names", wiring.metastore.onCorruptRecord],
 ])("%s wakes the worker %j", (_event, name, hook) => {

@@ -146,15 +146,12 @@ export function judgeSplits(way: Way, options: SiteOptions, missingCounts: reado
 export function judgeUpgrade(way: Way, options: SiteOptions): Promise<Verdict> {
   return judge(way, options, async (site, ledger) => {
     let isOver = false;
-    let upgradedCount = 0;
     const clients = API_NAMES.map(async (api, client) => {
       const memberAt = (i: number) => site.members[i % site.members.length] as Member;
       for (let i = 0; !isOver; i++) {
         const name = `upgrade-${client}-${Math.floor((2 * i) / OPERATIONS_MAX_COUNT)}`;
         const isDone = await ledger.write(api, memberAt(i), name, "put");
-        // Except through S3, release 0.10 may serve a write that was refused, which the next read then contradicts.
-        const isUpgraded = (i + 1) % site.members.length < upgradedCount;
-        await ledger.read(isUpgraded ? api : "S3", memberAt(i + 1), name);
+        await ledger.read(api, memberAt(i + 1), name);
         await sleep(isDone ? 50 : 500);
       }
     });
@@ -162,7 +159,6 @@ export function judgeUpgrade(way: Way, options: SiteOptions): Promise<Verdict> {
       for (const upgrade of site.upgrades) {
         await sleep(ABSENCE_MS);
         await upgrade();
-        upgradedCount += site.members.length / site.upgrades.length;
         await untilFormed(site);
       }
       await sleep(ABSENCE_MS);

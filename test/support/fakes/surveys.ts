@@ -1,6 +1,6 @@
+import type { NodeHealth, NodeReport } from "../../../src/api/schemas/overview.ts";
 import type { NodeState } from "../../../src/api/status/impact.ts";
 import type { Survey } from "../../../src/api/status/survey.ts";
-import type { NodeHealth, NodeReport } from "../../../src/dht/peer/overview-protocol.ts";
 
 interface Quorums {
   readonly writeQuorum?: number;

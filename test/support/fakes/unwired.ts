@@ -1,24 +1,18 @@
+import { NO_UPPER_LAYER } from "../../../src/dht/node/upper-layer.ts";
+import { DhtWiring } from "../../../src/dht/node/wiring.ts";
 import type { Refusals } from "../../../src/dht/repair/refusals.ts";
 import type { BlobFates } from "../../../src/dht/replica/blob-fates.ts";
-import type { MetadataHooks, MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
-import { Wiring } from "../../../src/server/node/wiring.ts";
 import { stub } from "./stub.ts";
 
 /** Returns hooks that do nothing, for a part that is tested without the rest of a node. */
-export function unwired(): Wiring {
-  return new Wiring();
+export function unwired(): DhtWiring {
+  return new DhtWiring(NO_UPPER_LAYER);
 }
 
 export const NO_REFUSALS = stub<Refusals>({ note: () => undefined, has: () => false, hasEver: () => false });
 
 /** No blob has ended, or is about to. */
-export const NO_FATES: BlobFates = {
-  deletionOf: () => null,
-  tombstoneOf: () => null,
-  isLossAccepted: () => false,
-  isEndangered: () => false,
-  noteUse: async () => undefined,
-};
+export const NO_FATES: BlobFates = NO_UPPER_LAYER.fates;
 
 /** For `ended`: no lifecycle rule spares an upload. */
 export const noneSpared = () => false;
@@ -38,7 +32,6 @@ export const IDLE = {
     fates: NO_FATES,
     onStored: () => undefined,
     onUnderReplicated: () => undefined,
-    onUnchecked: () => undefined,
     onFailed: async () => undefined,
   },
   heartbeat: { onClusterId: () => undefined },
@@ -56,8 +49,3 @@ export const IDLE = {
     isRebuilding: () => false,
   },
 };
-
-/** Returns the hooks of a store, so that a test can replace one. */
-export function hooksOf(metastore: MetadataStore): MetadataHooks {
-  return metastore["options"].hooks;
-}

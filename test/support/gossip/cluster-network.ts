@@ -67,7 +67,7 @@ export interface NetworkNode extends Outside {
  */
 export class ClusterNetwork {
   /** Of the nodes that start next. */
-  version = "0.10.0";
+  version = "0.11.0";
   readonly clock = new ManualClock();
   readonly gossip = new MemoryNetwork();
   readonly signal = new AbortController().signal;

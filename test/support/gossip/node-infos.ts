@@ -6,7 +6,7 @@ export function nodeInfoOf(uuid: string, said: Partial<NodeInfo> = {}): NodeInfo
     uuid,
     base_url: `http://${uuid}:8080`,
     writeable: true,
-    version: "0.10.0",
+    version: "0.11.0",
     store: `store-of-${uuid}`,
     start_nonce: `nonce-of-${uuid}`,
     started_ms: 1_000,

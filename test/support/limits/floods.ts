@@ -6,7 +6,7 @@ import { gzipSync } from "node:zlib";
 import { pack } from "tar-stream";
 import { KIB, MIB } from "../../../src/core/limits.ts";
 import { PATH } from "../../../src/dht/peer/protocol.ts";
-import { CHANGES_LINE_MAX_BYTES } from "../../../src/dht/peer/replication-protocol.ts";
+import { CHANGES_LINE_MAX_BYTES } from "../../../src/model/metadata/protocol/replication-protocol.ts";
 import { OUT_OF_REACH, routeOf } from "../aged/coverage.ts";
 import { BUCKETS } from "../aged/generator.ts";
 import { HTTP_PROBES } from "../aged/http-probes.ts";

@@ -1,4 +1,4 @@
-import type { ChangesPart } from "../../../src/dht/peer/replication-protocol.ts";
+import type { ChangesPart } from "../../../src/model/metadata/protocol/replication-protocol.ts";
 import type { MetadataTable } from "../../../src/model/metadata/store/table.ts";
 
 /** Stages the parts of an answer, and applies it in steps of `limit` rows if it has an end. */

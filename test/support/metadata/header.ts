@@ -1,4 +1,4 @@
-import type { Header } from "../../../src/dht/peer/replication-protocol.ts";
+import type { Header } from "../../../src/model/metadata/protocol/replication-protocol.ts";
 
 /** The header of a node that knows no other one. */
 export const HEADER: Header = {

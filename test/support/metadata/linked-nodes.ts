@@ -3,17 +3,18 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
 import { VERSION } from "../../../src/core/version.ts";
 import type { ClusterView } from "../../../src/dht/cluster/cluster-view.ts";
-import type { EncryptionReport } from "../../../src/dht/peer/encryption-protocol.ts";
-import type { MemberRequests } from "../../../src/dht/peer/peer.ts";
-import type { ChangesPart } from "../../../src/dht/peer/replication-protocol.ts";
 import type { Buckets } from "../../../src/model/buckets/buckets.ts";
 import { conditionOf } from "../../../src/model/buckets/expiry.ts";
+import type { EncryptionReport } from "../../../src/model/metadata/protocol/encryption-protocol.ts";
+import type { ChangesPart } from "../../../src/model/metadata/protocol/replication-protocol.ts";
 import { Replicator } from "../../../src/model/metadata/replication/replicator.ts";
 import { MetadataStore } from "../../../src/model/metadata/store/metadata-store.ts";
 import type { Wiring } from "../../../src/server/node/wiring.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
+import { type Handlers, messengerOf } from "../fakes/messenger.ts";
 import { stub } from "../fakes/stub.ts";
-import { IDLE, unwired } from "../fakes/unwired.ts";
+import { IDLE } from "../fakes/unwired.ts";
+import { unwiredNode } from "../fakes/unwired-node.ts";
 
 /** No bucket has a TTL or versioning. */
 const PLAIN_BUCKETS = stub<Buckets>({ rule: () => ({ ttlSeconds: null }), hasVersioning: () => false });
@@ -33,7 +34,7 @@ export class LinkedNodes<Name extends string> {
     ...parts,
   ];
   /** Answers the lookup of a node that is behind. */
-  answer: MemberRequests["queryMetadata"] = () =>
+  answer: Handlers["queryMetadata"] = () =>
     Promise.reject(new CaskError("PEER_FAILED", "it answers for no other node"));
   /** Answers the question which keys and cluster secrets a node has. */
   reportOf: (name: Name) => EncryptionReport = () => ({ keys: [], isForAll: false });
@@ -65,7 +66,7 @@ export class LinkedNodes<Name extends string> {
   }
 
   async replaceDisk(self: Name): Promise<void> {
-    const hooks = { ...unwired().metastore, clockView: () => this.replicators[self]?.clockView ?? null };
+    const hooks = { ...unwiredNode().metastore, clockView: () => this.replicators[self]?.clockView ?? null };
     this.metastores[self] = await MetadataStore.open({ hooks, path: ":memory:", ...this.parts });
     this.restart(self);
   }
@@ -75,7 +76,7 @@ export class LinkedNodes<Name extends string> {
     const metastore = this.metastores[self];
     const view = () => this.viewOf(self);
     const hooks = { isRemoved: () => false, onRemoval: () => this.onRemoval() };
-    this.wirings[self] = unwired();
+    this.wirings[self] = unwiredNode();
     this.replicators[self] = new Replicator({
       ...IDLE.incoming,
       ...this.wirings[self].exchange,
@@ -116,13 +117,13 @@ export class LinkedNodes<Name extends string> {
         if ([self, uuid].includes(this.apart as Name)) throw new CaskError("PEER_FAILED", "the network is divided");
         return this.replicators[uuid].exchange;
       };
-      const member: Partial<MemberRequests> = {
+      const member = messengerOf({
         fetchChanges: async (request, use) => use(stub(this.send(await reach().answerFetch(request), uuid))),
         announceChanges: async (announcement) => reach().answerAnnouncement(announcement),
         changeFile: async (change) => reach() && this.replicators[uuid].decider.decide(change),
         queryMetadata: (query) => this.answer(query),
         askEncryption: async () => reach() && this.reportOf(uuid),
-      };
+      });
       return { uuid, baseUrl: uuid, live, version: VERSION, peer: uuid === self ? {} : { member } };
     });
     const node = (uuid: string) => nodes.find((each) => each.uuid === uuid);

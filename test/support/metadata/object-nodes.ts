@@ -11,7 +11,8 @@ import type { NewObject } from "../../../src/model/objects/new-object.ts";
 import { buildObjects } from "../../../src/server/node/objects.ts";
 import { FakePeer } from "../fakes/fake-peer.ts";
 import { isPending, streamOf, stub } from "../fakes/stub.ts";
-import { hooksOf, IDLE } from "../fakes/unwired.ts";
+import { IDLE } from "../fakes/unwired.ts";
+import { hooksOf } from "../fakes/unwired-node.ts";
 import { viewOf } from "../fakes/views.ts";
 import { LinkedNodes } from "./linked-nodes.ts";
 

@@ -20,9 +20,10 @@ import { Backups } from "../../../src/model/objects/gc/backups.ts";
 import { Bans } from "../../../src/model/objects/standalone/bans.ts";
 import { allow, deny, forEverybody, policy } from "../access/policies.ts";
 import { ManualClock } from "../fakes/manual-clock.ts";
+import { messengerOf } from "../fakes/messenger.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { stub } from "../fakes/stub.ts";
-import { unwired } from "../fakes/unwired.ts";
+import { unwiredNode } from "../fakes/unwired-node.ts";
 
 const configured = readAccessKeys("boss:secret-of-boss:admin");
 const BLOB = keyOfBytes(Buffer.from("deleted"));
@@ -45,9 +46,11 @@ export function openNode(series: string, image?: Uint8Array, peer?: MetadataAnti
   const log = stub<never>({ ...silentLogger(), error: (_fields: object, text: string) => errors.push(text) });
   const services = { clock: new ManualClock(1.7e12), random: new SeededRandom(2), log };
   const table = openTable(":memory:", series, image);
-  const metastore = new MetadataStore({ hooks: unwired().metastore, path: ":memory:", ...services }, table);
+  const metastore = new MetadataStore({ hooks: unwiredNode().metastore, path: ":memory:", ...services }, table);
   const buckets = new Buckets(metastore);
-  const nodes = [{ uuid: "peer", live: true, peer: { member: peer && { compareMetadata: peer.answer.bind(peer) } } }];
+  const nodes = [
+    { uuid: "peer", live: true, peer: { member: peer && messengerOf({ compareMetadata: peer.answer.bind(peer) }) } },
+  ];
   const parts = stub<never>({
     ...services,
     metastore,

@@ -3,7 +3,7 @@ import {
   covers,
   type Vector,
   type VersionRecord,
-} from "../../../src/dht/peer/replication-protocol.ts";
+} from "../../../src/model/metadata/protocol/replication-protocol.ts";
 import { type MetadataTable, openTable } from "../../../src/model/metadata/store/table.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { storeAsBacklog } from "./answers.ts";

@@ -3,7 +3,7 @@ import { readContent } from "../../../src/cli/backup/contents.ts";
 import type { Saved, SavedObject } from "../../../src/cli/backup/lines.ts";
 import { listSnapshots, readSnapshot } from "../../../src/cli/backup/snapshot.ts";
 import { FolderTarget } from "../../../src/cli/backup/targets/folder-target.ts";
-import { Cipher, plainSize } from "../../../src/dht/replica/cipher.ts";
+import { Cipher, plainSize } from "../../../src/model/encryption/cipher.ts";
 import type { Client } from "./client.ts";
 import { expectBody } from "./content.ts";
 import { CUSTOMER_KEY, MASTER_KEY, type SharedObject, VERSIONED } from "./shared-object.ts";

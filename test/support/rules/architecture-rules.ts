@@ -11,7 +11,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
   "src/server": [["launch"], ["takeover"], ["node"]],
   "src/api": [["main"], ["s3", "console"], ["status"], ["serving"], ["access"], ["http"], ["schemas"]],
   "src/model": [["objects"], ["buckets"], ["notifications"], ["iam", "encryption"], ["metadata"], ["sql-index"]],
-  "src/dht": [["blobs", "repair"], ["replica"], ["cluster"], ["gossip", "peer", "placement", "storage"]],
+  "src/dht": [["node"], ["blobs", "repair"], ["replica"], ["cluster"], ["gossip", "peer", "placement", "storage"]],
   "src/model/metadata": [
     ["update-record.ts", "record-question.ts"],
     ["replication", "object-key.ts"],
@@ -19,6 +19,7 @@ const LAYERS: Readonly<Record<string, ReadonlyArray<readonly string[]>>> = {
     ["collection.ts", "internal-objects.ts"],
     ["object-version.ts"],
     ["foreign-ids.ts"],
+    ["protocol"],
   ],
   "src/api/http": [["server"], ["transfer"], ["html.ts"]],
 };
@@ -32,6 +33,14 @@ interface Import {
 export function architectureViolations(files: readonly SourceFile[]): string[] {
   const imports = files.flatMap(importsOf);
   return [...imports.flatMap(violation), ...withoutLayer(files), ...circles(imports)];
+}
+
+/** Returns the files that these import, directly or through others, and the roots themselves. */
+export function reachedFrom(roots: readonly string[], files: readonly SourceFile[]): string[] {
+  const importsByFile = Map.groupBy(files.flatMap(importsOf), ({ from }) => from);
+  const reached = new Set(roots);
+  for (const file of reached) for (const { to } of importsByFile.get(file) ?? []) reached.add(to);
+  return [...reached];
 }
 
 function importsOf({ path: from, text }: SourceFile): Import[] {

@@ -1,9 +1,9 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import type { Random } from "../../../src/core/random.ts";
+import type { Blobs } from "../../../src/dht/node/blobs.ts";
 import { type Footer, readFooter } from "../../../src/dht/replica/footer.ts";
 import { SYSTEM_BUCKET } from "../../../src/model/metadata/object-version.ts";
-import type { Blobs } from "../../../src/server/node/blobs.ts";
 import type { NodeRun } from "./node-run.ts";
 import type { KnownBlob } from "./oracle.ts";
 import type { SimCluster } from "./sim-cluster.ts";

@@ -1,3 +1,4 @@
+import { type NodeOverview, type OverviewRequest, parseOverview } from "../../../src/api/schemas/overview.ts";
 import type { StatusContext } from "../../../src/api/serving/context.ts";
 import { answerOverview } from "../../../src/api/status/snapshot.ts";
 import { CaskError } from "../../../src/core/errors.ts";
@@ -10,15 +11,12 @@ import type { Cluster } from "../../../src/dht/cluster/cluster.ts";
 import type { Placements } from "../../../src/dht/cluster/placements.ts";
 import type { CleanUpAnswer, CleanUpRequest } from "../../../src/dht/peer/clean-up-protocol.ts";
 import type { JournalCursor, JournalPage } from "../../../src/dht/peer/journal-protocol.ts";
-import type { MetadataAnswer, MetadataComparison, MetadataQuery } from "../../../src/dht/peer/metadata-protocol.ts";
-import { type NodeOverview, type OverviewRequest, parseOverview } from "../../../src/dht/peer/overview-protocol.ts";
 import type {
   BlobBody,
   BlobSource,
   ByteRange,
   HasOptions,
   KeysPage,
-  MemberRequests,
   PutReceipt,
   RemotePeer,
   ReplicaDescription,
@@ -27,6 +25,14 @@ import type {
   VouchRequest,
 } from "../../../src/dht/peer/peer.ts";
 import { withMembers } from "../../../src/dht/peer/peer.ts";
+import type { LocalPeer } from "../../../src/dht/replica/local-peer.ts";
+import { isSmall, readVerified, verifiedChunks } from "../../../src/dht/replica/verify.ts";
+import type { VouchServer } from "../../../src/dht/replica/vouch-server.ts";
+import type {
+  MetadataAnswer,
+  MetadataComparison,
+  MetadataQuery,
+} from "../../../src/model/metadata/protocol/metadata-protocol.ts";
 import type {
   Announcement,
   ChangesPart,
@@ -34,15 +40,13 @@ import type {
   ConditionalChange,
   Confirmation,
   VersionRecord,
-} from "../../../src/dht/peer/replication-protocol.ts";
-import type { LocalPeer } from "../../../src/dht/replica/local-peer.ts";
-import { isSmall, readVerified, verifiedChunks } from "../../../src/dht/replica/verify.ts";
-import type { VouchServer } from "../../../src/dht/replica/vouch-server.ts";
+} from "../../../src/model/metadata/protocol/replication-protocol.ts";
 import type { MetadataAntiEntropy } from "../../../src/model/metadata/replication/anti-entropy.ts";
 import type { Decider } from "../../../src/model/metadata/replication/decider.ts";
 import type { Exchange } from "../../../src/model/metadata/replication/exchange.ts";
 import type { Objects } from "../../../src/model/objects/objects.ts";
 import type { CleanUp } from "../../../src/server/node/clean-up.ts";
+import { type Handlers, messengerOf } from "../fakes/messenger.ts";
 import type { Reached, SimNetwork } from "./sim-network.ts";
 
 /** What a peer needs of the target process. */
@@ -75,11 +79,11 @@ const NOBODY: Reached = { isAlive: () => false, whenAwake: () => undefined };
 /**
  * Another node on the simulated network. Replaces the client in `peer/` and the routes in `http/`.
  */
-export class SimPeer implements RemotePeer, MemberRequests {
+export class SimPeer implements RemotePeer, Omit<Handlers, "askAboutAction"> {
   readonly uuid: string;
   readonly baseUrl: string;
   readonly isGo = false;
-  readonly member = this;
+  readonly member = messengerOf(this);
   private readonly options: SimPeerOptions;
 
   constructor(options: SimPeerOptions) {
@@ -168,12 +172,8 @@ export class SimPeer implements RemotePeer, MemberRequests {
     return this.call((node) => node.localPeer.keysIn(range), signal);
   }
 
-  async fetchChanges<T>(
-    request: ChangesRequest,
-    use: (parts: AsyncIterable<ChangesPart>) => Promise<T>,
-    signal?: AbortSignal,
-  ): Promise<T> {
-    const parts = await this.call(async (node) => [...(await node.namesExchange.answerFetch(request))], signal);
+  async fetchChanges<T>(request: ChangesRequest, use: (parts: AsyncIterable<ChangesPart>) => Promise<T>): Promise<T> {
+    const parts = await this.call(async (node) => [...(await node.namesExchange.answerFetch(request))]);
     const { network, caller } = this.options;
     const cutAt = network.cuts() ? parts.length - 1 : null;
     const ms = network.faults.versionMs * parts.reduce((sum, { versions }) => sum + versions.length, 0);
@@ -203,7 +203,7 @@ export class SimPeer implements RemotePeer, MemberRequests {
     return this.call((node) => node.decider.decide(change), signal);
   }
 
-  askEncryption(signal?: AbortSignal) {
+  askEncryption(_request: unknown, signal?: AbortSignal) {
     return this.call(async (node) => node.objects.keySelector.report(), signal);
   }
 
@@ -215,7 +215,7 @@ export class SimPeer implements RemotePeer, MemberRequests {
     return this.call(async (node) => node.comparison.answer(compared), signal);
   }
 
-  async overview(signal?: AbortSignal, request: OverviewRequest = {}): Promise<NodeOverview> {
+  async overview(request: OverviewRequest, signal?: AbortSignal): Promise<NodeOverview> {
     const overview = await this.call((node) => answerOverview(node.status, request), signal);
     return parseOverview(JSON.parse(JSON.stringify(overview)));
   }

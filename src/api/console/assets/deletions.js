@@ -155,10 +155,7 @@ class Task {
 
   /** @param {Entry} file */
   async remove(file) {
-    const headers = {
-      ...(file.versionId !== undefined && { "cask-version": file.versionId }),
-      ...(file.etag !== undefined && { "if-match": `"${file.etag}"` }), // nodes of 0.10 check only this
-    };
+    const headers = { "cask-version": file.versionId };
     const refusal = await this.send(pathOf(file), { method: "DELETE", headers });
     if (!refusal) return this.noteDone(file);
     if (statusOf(refusal.error) === 412 && !(await isAbsent(file))) this.changed.push(file);
@@ -171,9 +168,6 @@ class Task {
    * @param {Entry} file
    */
   async restore(file) {
-    if (file.versionId === undefined) {
-      return this.skip(file, "a node of an older release has not named its version, so use cask undelete");
-    }
     const url = `${pathOf(file)}?${new URLSearchParams({ restore: file.versionId })}`;
     const headers = { "if-none-match": "*" };
     const refusal = await this.send(url, { method: "POST", headers, silenceMs: RESTORE_MAX_MS });

@@ -9,8 +9,7 @@ import { change } from "./update.js";
  * @property {string} bucket
  * @property {string} name
  * @property {boolean} [isFolder]
- * @property {string | undefined} [etag]
- * @property {string | undefined} [versionId] Missing for a folder, and if a node of 0.10 has listed the object.
+ * @property {string} versionId Empty for a folder.
  */
 
 const list = document.getElementById("files");
@@ -56,7 +55,7 @@ export function entryAt(element) {
   const name = decodeURIComponent(row?.dataset["name"] ?? "");
   const bucket = row?.closest("table")?.dataset["bucket"] ?? "";
   const isFolder = row?.className === "folder";
-  return { bucket, name, isFolder, etag: row?.dataset["etag"], versionId: row?.dataset["version"] };
+  return { bucket, name, isFolder, versionId: row?.dataset["version"] ?? "" };
 }
 
 function boxes() {

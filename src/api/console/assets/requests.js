@@ -215,13 +215,12 @@ export function filesBelow({ bucket, name }) {
 }
 
 /**
- * Yields the current objects below a folder, or the deleted ones that can be restored. Nodes of 0.10 leave out
- * `version_id`.
+ * Yields the current objects below a folder, or the deleted ones that can be restored.
  *
  * @param {{ bucket: string, name: string }} folder
  * @param {"current" | "deleted"} kind
  * @param {(reason: string) => void} onWait
- * @returns {AsyncGenerator<{ name: string, version_id?: string, acl?: string }>}
+ * @returns {AsyncGenerator<{ name: string, version_id: string, acl?: string }>}
  */
 export async function* versionsBelow({ bucket, name }, kind, onWait) {
   const headers = { "cask-listing": "version_id" };

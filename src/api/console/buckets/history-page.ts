@@ -1,5 +1,4 @@
 import { formatBytes } from "../../../core/format.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import {
   isDeleteMarker,
   type Lock,
@@ -8,6 +7,7 @@ import {
   type Version,
   versionIdOf,
 } from "../../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import type { ListedVersion } from "../../../model/metadata/store/versions/versions.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../schemas/routes.ts";

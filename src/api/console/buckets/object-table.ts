@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { lookup } from "mime-types";
 import { formatBytes } from "../../../core/format.ts";
-import { etagOf, type ObjectDetails, type ObjectVersion } from "../../../model/metadata/object-version.ts";
+import type { ObjectDetails, ObjectVersion } from "../../../model/metadata/object-version.ts";
 import type { Reach } from "../../access/effective-access.ts";
 import { type Html, html } from "../../http/html.ts";
 import { pathTo } from "../../schemas/routes.ts";
@@ -27,7 +27,6 @@ interface ListedObject extends Pick<ObjectVersion, "sizeBytes">, Pick<ObjectDeta
   /** When the object was last changed. For a deleted object, that is its deletion. */
   readonly modifiedMs: number;
   /** Lets a deletion spare an object that has been replaced since the page was loaded. */
-  readonly etag?: string;
   /** Lets the page delete and restore exactly this version. */
   readonly versionId?: string;
 }
@@ -35,7 +34,7 @@ interface ListedObject extends Pick<ObjectVersion, "sizeBytes">, Pick<ObjectDeta
 export function entryOf(version: ObjectVersion): TableEntry {
   const { id, name, sizeBytes, details } = version;
   const { modifiedMs, type, acl } = details;
-  return { name, object: { sizeBytes, modifiedMs, type, acl, etag: etagOf(version), versionId: id } };
+  return { name, object: { sizeBytes, modifiedMs, type, acl, versionId: id } };
 }
 
 export interface ObjectTable {
@@ -109,10 +108,9 @@ function row({ name, object }: TableEntry, table: ObjectTable): Html {
   const reading = html`${mayInspect && details}${button("share", "Share")}${download}`;
   const nameCell = html`<th scope="row">${isDeleted ? shown : link}${objectBadge(reach)}</th>`;
   const attributeCells = html`<td>${formatBytes(object.sizeBytes)}</td><td>${time(object.modifiedMs, isDeleted ? "seconds" : "minutes")}</td>`;
-  const etag = !isDeleted && object.etag !== undefined && html` data-etag="${object.etag}"`;
   const version = mayWrite && object.versionId !== undefined && html` data-version="${object.versionId}"`;
   const actionCell = html`<td>${isDeleted ? change : menu(shown, [reading, change])}</td>`;
-  return html`<tr data-name="${encoded}"${etag}${version}>${box}${nameCell}${attributeCells}${actionCell}</tr>`;
+  return html`<tr data-name="${encoded}"${version}>${box}${nameCell}${attributeCells}${actionCell}</tr>`;
 }
 
 function folderBadge(reach: Reach | undefined): Html | false {

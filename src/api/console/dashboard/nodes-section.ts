@@ -1,6 +1,6 @@
 import { formatAge, formatBytes, formatDue, formatMs, formatNumber, formatSeconds } from "../../../core/format.ts";
-import type { NodeOverview, Progress, ScrubProgress } from "../../../dht/peer/overview-protocol.ts";
 import { type Html, html } from "../../http/html.ts";
+import type { NodeOverview, Progress, ScrubProgress } from "../../schemas/overview.ts";
 import { added, countIn, percentileMs, STEP_SECONDS } from "../../serving/traffic.ts";
 import { type ClusterSnapshot, type ShownNode, shownMember } from "../../status/snapshot.ts";
 import { isStopped, type MemberStatus } from "../../status/status.ts";

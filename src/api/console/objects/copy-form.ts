@@ -1,9 +1,9 @@
 import { checkBucket } from "../../../core/bucket-name.ts";
 import { CaskError, hasCode, ignoring } from "../../../core/errors.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { blocksPublicAcls } from "../../../model/buckets/settings.ts";
 import { checkObjectKey } from "../../../model/metadata/object-key.ts";
 import { etagOf, type ObjectVersion } from "../../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { copyAs } from "../../access/add-only.ts";
 import { mayPublish, tagsForCopy } from "../../access/copies.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";

@@ -1,11 +1,11 @@
 import { CaskError, hasCode, ignoring, messageOf } from "../../../core/errors.ts";
 import { ANY_PREFIX } from "../../../core/grants.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { blocksPublicAcls, ignoresPublicAcls } from "../../../model/buckets/settings.ts";
 import type { Action } from "../../../model/iam/policy/actions.ts";
 import type { Question } from "../../../model/iam/policy/evaluate.ts";
 import { onlyKey } from "../../../model/metadata/object-key.ts";
 import type { ObjectVersion } from "../../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { noSuchObject } from "../../../model/objects/lookup.ts";
 import { type Caller, withConditions } from "../../access/caller.ts";
 import { EffectiveAccess } from "../../access/effective-access.ts";

@@ -1,6 +1,5 @@
 import { CaskError } from "../../../core/errors.ts";
 import { formatSeconds } from "../../../core/format.ts";
-import type { VersionChange } from "../../../dht/peer/replication-protocol.ts";
 import { onlyKey } from "../../../model/metadata/object-key.ts";
 import {
   type Acl,
@@ -11,6 +10,7 @@ import {
   type Version,
   versionIdOf,
 } from "../../../model/metadata/object-version.ts";
+import type { VersionChange } from "../../../model/metadata/protocol/replication-protocol.ts";
 import { restorable } from "../../access/copies.ts";
 import { EffectiveAccess } from "../../access/effective-access.ts";
 import { html } from "../../http/html.ts";

@@ -44,3 +44,6 @@ export function varyByCredentials(
   if (hasLoginCookie) varyBy(res, "Cookie");
   varyBy(res, headers.authorization === undefined ? "Referer, User-Agent" : "Authorization");
 }
+
+/** No cache may serve a download after its link has expired, and a page must not pass the link on. */
+export const LINK_HEADERS = { "cache-control": "private, no-cache", "referrer-policy": "no-referrer" };

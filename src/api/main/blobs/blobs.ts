@@ -1,47 +1,40 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { type Request, type Response, Router } from "express";
-import { type Key, parseKey } from "../../../core/key.ts";
+import { basename } from "node:path";
+import { create as contentDisposition } from "content-disposition";
+import type { Key } from "../../../core/key.ts";
 import { type PutResult, tooFewReplicas } from "../../../dht/blobs/put.ts";
 import { RETRY_AFTER_SECONDS, STATUS_OF_CODE, sendJson } from "../../http/transfer/responses.ts";
 import { BLOB_HEADERS, closeSignal, serveBlob } from "../../http/transfer/serve-content.ts";
-import { privateCacheControl } from "../../http/transfer/shared-caches.ts";
-import type { BlobDeletionAnswer } from "../../schemas/purge.ts";
-import { expressPath } from "../../schemas/routes.ts";
-import { authorize } from "../../serving/authorize.ts";
+import { LINK_HEADERS, privateCacheControl } from "../../http/transfer/shared-caches.ts";
+import type { BlobContext } from "../../serving/blob-context.ts";
 import { findReplicas, store } from "../../serving/blobs.ts";
-import type { BlobContext } from "../../serving/context.ts";
-import { LINK_HEADERS } from "../share-links.ts";
+import { type Handlers, keyIn } from "../../serving/handlers.ts";
 import { typeFromBlobPath } from "./go-paths.ts";
-import { publicContent, READING_BLOBS } from "./public-content.ts";
-import { shareBlob } from "./share.ts";
+import { publicContent } from "./public-content.ts";
 
 const PRIVATE_BLOB_HEADERS = { "cache-control": privateCacheControl(BLOB_HEADERS["cache-control"]) };
 
-export function publicRoutes(context: BlobContext): Router {
-  const router = Router();
-  router.post(expressPath("root"), (req, res) => putBlob(context, req, res));
-  router.get(expressPath("copies"), (req, res) => copies(context, req, res));
-  router.get(expressPath("file"), (req, res) => {
-    const { filename, signature } = req.query;
-    if (typeof filename === "string" && filename !== "") res.attachment(filename);
-    const headers = signature === undefined ? {} : LINK_HEADERS;
-    return getBlob(context, req, res, parseKey(String(req.params["key"])), { headers });
-  });
-  router.get(expressPath("share"), (req, res) => shareBlob(context, req, res, parseKey(String(req.params["key"]))));
-  router.delete(expressPath("file"), (req, res) => deleteBlob(context, req, res));
-  router.put(expressPath("file"), (req, res) => putBlob(context, req, res, parseKey(String(req.params["key"]))));
-  return router;
+/** What clients ask of blobs. The caller has authorized the request. */
+export function blobRoutes(context: BlobContext): Handlers {
+  return {
+    "POST /": (req, res) => putBlob(context, req, res),
+    "PUT /file/<key>/": async (req, res) => putBlob(context, req, res, keyIn(req)),
+    "GET /file/<key>/": async (req, res) => getBlob(context, req, res, keyIn(req), { headers: headersFor(req) }),
+    "GET /file/<key>/copies/": async (req, res) => {
+      sendJson(res, 200, await findReplicas(context, keyIn(req), closeSignal(res)));
+    },
+  };
 }
 
-/** Bans a standalone blob: no node keeps or accepts it any more. `?lift` allows it again. */
-async function deleteBlob(context: BlobContext, req: Request, res: Response): Promise<void> {
-  const key = parseKey(req.params["key"] as string);
-  authorize(context, req, {});
-  const isLifted = req.query["lift"] !== undefined;
-  const { bans } = context.objects;
-  const outcome = isLifted ? { nodes: await bans.allow(key) } : await bans.add(key, closeSignal(res));
-  context.log.warn({ key }, `an operator ${isLifted ? "allowed" : "deleted"} ${key}`);
-  sendJson(res, 200, { key, deleted: !isLifted, ...outcome } satisfies BlobDeletionAnswer);
+/** The headers that follow from the query of a download. */
+function headersFor({ url = "" }: IncomingMessage): Record<string, string> {
+  if (!url.includes("?")) return {};
+  const query = new URLSearchParams(url.slice(url.indexOf("?")));
+  const filename = query.get("filename");
+  return {
+    ...(filename && { "content-disposition": contentDisposition(basename(filename)) }),
+    ...(query.has("signature") && LINK_HEADERS),
+  };
 }
 
 /** Answers GET and HEAD for a blob. */
@@ -53,7 +46,7 @@ export function getBlob(
   { isInternal = false, isBackup = false, headers = {} } = {},
 ): Promise<void> {
   const isRange = req.method === "GET" && req.headers.range !== undefined;
-  const isPublic = context.access.mayEverybody(req, READING_BLOBS);
+  const isPublic = context.rules.isPublic(req);
   const type = typeFromBlobPath(req);
   const own = type ? { "content-type": type, ...headers } : headers;
   return serveBlob(req, res, {
@@ -88,8 +81,4 @@ function answerStored(req: IncomingMessage, res: ServerResponse, result: PutResu
   const error = { code, message, failures: result.failures };
   res.setHeader("retry-after", RETRY_AFTER_SECONDS);
   sendJson(res, STATUS_OF_CODE[code], { key, success, copies, wanted, error });
-}
-
-async function copies(context: BlobContext, req: Request, res: Response): Promise<void> {
-  sendJson(res, 200, await findReplicas(context, parseKey(req.params["key"] as string), closeSignal(res)));
 }

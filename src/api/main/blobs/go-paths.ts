@@ -2,7 +2,9 @@ import type { IncomingMessage } from "node:http";
 import { posix } from "node:path";
 import { unescape as decoded } from "node:querystring";
 import { passiveTypeOf } from "../../../core/content-type.ts";
-import { BLOB_PATH, pathOf, pathTo, routeAt } from "../../schemas/routes.ts";
+import { pathOf, pathTo, routeAt } from "../../schemas/routes.ts";
+
+const BLOB_PATH = /^\/file\/sha1:[0-9a-f]{40}\/?$/;
 
 const BELOW_BLOB = /^\/file\/([^/]+)\/(.*)$/s;
 

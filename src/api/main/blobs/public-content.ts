@@ -4,16 +4,14 @@ import { endsWithFooter } from "../../../dht/replica/footer.ts";
 import { closeOpened, type Opened } from "../../../dht/replica/opened.ts";
 import { isSmall } from "../../../dht/replica/verify.ts";
 import type { Content } from "../../http/transfer/serve-content.ts";
-import type { BlobContext } from "../../serving/context.ts";
-
-export const READING_BLOBS = { action: "cask:ReadBlob", bucket: null } as const;
+import type { BlobContext } from "../../serving/blob-context.ts";
 
 /**
  * Whether a client that may read blobs gets these bytes without a further check. The blobs of objects end with a
  * footer, and are subject to their bucket's access. For a blob that may have been deleted, `publicContent` must decide.
  */
-export function mayServeAtOnce({ objects }: Pick<BlobContext, "objects">, key: Key, bytes: Buffer): boolean {
-  return !endsWithFooter(bytes) && !objects.bans.mayHave(key);
+export function mayServeAtOnce({ rules }: Pick<BlobContext, "rules">, key: Key, bytes: Buffer): boolean {
+  return !endsWithFooter(bytes) && !rules.mayBeBanned(key);
 }
 
 /**
@@ -21,10 +19,10 @@ export function mayServeAtOnce({ objects }: Pick<BlobContext, "objects">, key: K
  * clean-up. Those of a backup don't, because it reads every blob.
  */
 export function publicContent(context: BlobContext, key: Key, { isRange = false, isBackup = false } = {}): Content {
-  const { get, objects, blobReads } = context;
+  const { get, rules } = context;
   const admit = async () => {
-    await objects.bans.assertAllowed(key);
-    if (!isBackup) await blobReads.note(key);
+    await rules.assertNotBanned(key);
+    if (!isBackup) await rules.noteRead(key);
   };
   return {
     getCached() {

@@ -14,7 +14,7 @@ import { sourceOfBytes } from "../../../dht/peer/peer.ts";
 import { HEADER } from "../../../dht/peer/protocol.ts";
 import { readBytes } from "../../http/transfer/read-body.ts";
 import { sendJson } from "../../http/transfer/responses.ts";
-import type { PeerContext } from "../../serving/context.ts";
+import type { PeerContext } from "../../serving/blob-context.ts";
 
 /** Stores each blob independently: one that is refused does not affect the others. */
 export async function putBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {

@@ -10,7 +10,7 @@ import type { Opened } from "../../../dht/replica/opened.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../../dht/replica/verify.ts";
 import { parseRange } from "../../http/transfer/byte-range.ts";
 import { type Content, closeSignal, send, serveBlob } from "../../http/transfer/serve-content.ts";
-import type { PeerContext } from "../../serving/context.ts";
+import type { PeerContext } from "../../serving/blob-context.ts";
 
 /**
  * Sends this node's replica, in frames if the caller accepts them. Also answers HEAD. The caller has passed `guard`.

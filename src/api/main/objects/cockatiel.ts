@@ -4,7 +4,6 @@ import { CaskError } from "../../../core/errors.ts";
 import { COCKATIEL_BUCKET } from "../../../model/metadata/object-version.ts";
 import type { MetadataStatus } from "../../../model/objects/objects.ts";
 import { changeBy, FOR_WHOLE_KEYS } from "../../access/route-questions.ts";
-import { checkNow } from "../../http/transfer/preconditions.ts";
 import { sendError, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
@@ -12,6 +11,7 @@ import { decodePath, pathOf } from "../../schemas/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
 import type { ObjectApiContext, ObjectExchange } from "../../serving/context.ts";
 import { countUpload, measure } from "../../serving/measure.ts";
+import { checkNow } from "../../serving/write-conditions.ts";
 import { sendObject } from "./objects.ts";
 
 /** Objects never change, so clients may keep them for a year. */

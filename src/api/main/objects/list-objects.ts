@@ -150,7 +150,7 @@ async function listObjects(exchange: ObjectExchange, bucket: string, query: URLS
     !access.may(access.callerOf(req), { action: "s3:GetLifecycleConfiguration", bucket });
   const settings = isHidden ? { bucket } : settingsJson(context, bucket);
   const jsonOf = isDeleted ? deletedObjectJson : objectJson;
-  // The console asks with a header, because nodes of 0.10 would refuse an unknown parameter.
+  // The console deletes and restores objects by these ids.
   const wantsIds = req.headers["cask-listing"] === "version_id";
   const shown = files.filter(isOnPage).map((file) => ({ ...jsonOf(file), ...(wantsIds && { version_id: file.id }) }));
   sendJson(res, 200, { ...settings, files: shown, ...more, folders, next: nextAfter });

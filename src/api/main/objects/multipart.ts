@@ -4,12 +4,12 @@ import { parseJsonObject } from "../../../dht/peer/protocol.ts";
 import { etagOf, type MetadataRow, type ObjectVersion } from "../../../model/metadata/object-version.ts";
 import { type ChosenPart, PARTS_MAX_COUNT } from "../../../model/objects/multipart/multipart-uploads.ts";
 import { checkUploader, completeAs, onlyAdds } from "../../access/add-only.ts";
-import { expectedBy } from "../../http/transfer/preconditions.ts";
 import { readDocument } from "../../http/transfer/read-body.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
+import { expectedBy } from "../../serving/write-conditions.ts";
 
 const LIST_MAX_BYTES = 2 ** 20;
 const CONDITIONS = ["if-match", "if-none-match", "if-unmodified-since"];

@@ -1,10 +1,10 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { typeOf } from "../../../core/content-type.ts";
 import { CaskError, hasCode } from "../../../core/errors.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { HEADER } from "../../../dht/peer/protocol.ts";
 import { EXPIRY_MAX_MS } from "../../../model/buckets/settings.ts";
 import { COCKATIEL_BUCKET, etagOf, type ObjectVersion, versionIdOf } from "../../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { noSuchObject } from "../../../model/objects/lookup.ts";
 import type { StoredObject } from "../../../model/objects/uploads.ts";
 import { putAs } from "../../access/add-only.ts";
@@ -12,10 +12,9 @@ import { loginCookie } from "../../access/logins.ts";
 import { queryIn } from "../../access/route-questions.ts";
 import { sendErrorPage } from "../../console/routes.ts";
 import { httpDate, parseDate } from "../../http/transfer/dates.ts";
-import { checkNow, expectedBy } from "../../http/transfer/preconditions.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal, type Headers, STALE, serveContent } from "../../http/transfer/serve-content.ts";
-import { privateCacheControl, varyByCredentials } from "../../http/transfer/shared-caches.ts";
+import { LINK_HEADERS, privateCacheControl, varyByCredentials } from "../../http/transfer/shared-caches.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import { decodePath, FILES_PATH, pathOf, pathTo } from "../../schemas/routes.ts";
 import { noteForAudit } from "../../serving/audit/audit.ts";
@@ -29,7 +28,8 @@ import {
   restoreInParts,
 } from "../../serving/earlier-files.ts";
 import { countUpload } from "../../serving/measure.ts";
-import { LINK_HEADERS, reliesOnLink } from "../share-links.ts";
+import { checkNow, expectedBy } from "../../serving/write-conditions.ts";
+import { reliesOnLink } from "../share-links.ts";
 import { asksForHistory, findEarlier } from "./history.ts";
 import { answerBucket } from "./list-objects.ts";
 import { answerUpload } from "./multipart.ts";
@@ -73,7 +73,7 @@ export async function answerObjects(
   return countUpload(context, changing, () => (hasBytes ? "success" : null));
 }
 
-/** The scripts of the console send both headers. They lack `X-Cask-`, because nodes of 0.10 would refuse that. */
+/** The scripts of the console name each action in the header `Cask-Action`. */
 async function changeOnce(exchange: ObjectExchange, location: ObjectLocation): Promise<void> {
   const { context, req, res } = exchange;
   // The requests of a multipart upload can be repeated anyway, and their clients need the real response.

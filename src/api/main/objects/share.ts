@@ -1,8 +1,8 @@
 import { hash } from "node:crypto";
 import { checkBucket } from "../../../core/bucket-name.ts";
 import { CaskError } from "../../../core/errors.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { etagOf, type ObjectVersion } from "../../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import type { SharedLink } from "../../schemas/files.ts";
 import { pathOfFile } from "../../schemas/routes.ts";

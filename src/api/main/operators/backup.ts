@@ -27,7 +27,8 @@ import {
 } from "../../schemas/restore-line.ts";
 import { expressPath } from "../../schemas/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
-import type { BlobContext, OperatorContext } from "../../serving/context.ts";
+import type { BlobContext } from "../../serving/blob-context.ts";
+import type { OperatorContext } from "../../serving/context.ts";
 import { getBlob, putBlob } from "../blobs/blobs.ts";
 import { listingLines } from "./backup-lines.ts";
 import { operation } from "./operation.ts";
@@ -83,7 +84,6 @@ export async function clusterState(
     encrypted_target: encrypted?.target,
     has_seen_key: encrypted?.hasSeenKey,
     has_web_identities: Boolean(webIdentities),
-    first_restored_state: null,
     time_ms: objects.backups.wallMs(),
     volumes: [...new Set(volumes)].filter((volume) => volume !== ""),
   };

@@ -8,6 +8,7 @@ import { parseHasRequest } from "../../../dht/peer/repair-protocol.ts";
 import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
 import { closeSignal } from "../../http/transfer/serve-content.ts";
 import type { MissingBlobsAnswer } from "../../schemas/backup.ts";
+import type { BlobDeletionAnswer } from "../../schemas/purge.ts";
 import { expressPath } from "../../schemas/routes.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";
@@ -18,8 +19,9 @@ const PAGE_MAX_COUNT = 1_000;
 const DURATION_MAX_MS = 36_500 * DAY_MS;
 
 /** These routes are for operators, because whoever knows a hash can fetch its blob. */
-export function blobRoutes(context: OperatorContext): Router {
+export function blobAdminRoutes(context: OperatorContext): Router {
   const router = Router();
+  router.delete(expressPath("file"), (req, res) => deleteBlob(context, req, res));
   router.get(expressPath("blobs"), (req, res) => listBlobs(context, req, res));
   router.post(expressPath("blobs-missing"), async (req, res) => {
     await answerMissingBlobs(context, await operation(context, req, res), res);
@@ -89,4 +91,15 @@ export async function answerMissingBlobs({ lostBlobs }: OperatorContext, given: 
   const acceptsLoss = given["accept_loss"] === true;
   const givenUp = await lostBlobs.report(parseHasRequest(given), acceptsLoss, closeSignal(res));
   sendJson(res, 200, { given_up: givenUp } satisfies MissingBlobsAnswer);
+}
+
+/** Bans a standalone blob: no node keeps or accepts it any more. `?lift` allows it again. */
+async function deleteBlob(context: OperatorContext, req: Request, res: Response): Promise<void> {
+  const key = parseKey(req.params["key"] as string);
+  authorize(context, req, {});
+  const isLifted = req.query["lift"] !== undefined;
+  const { bans } = context.objects;
+  const outcome = isLifted ? { nodes: await bans.allow(key) } : await bans.add(key, closeSignal(res));
+  context.log.warn({ key }, `an operator ${isLifted ? "allowed" : "deleted"} ${key}`);
+  sendJson(res, 200, { key, deleted: !isLifted, ...outcome } satisfies BlobDeletionAnswer);
 }

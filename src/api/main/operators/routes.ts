@@ -2,7 +2,7 @@ import { type Request, type Response, Router } from "express";
 import { checkBucket } from "../../../core/bucket-name.ts";
 import { CaskError, messageOf } from "../../../core/errors.ts";
 import { type NeighborAddress, readNeighbor } from "../../../dht/cluster/neighbor-address.ts";
-import { parseNodeId, parseNodeInfo } from "../../../dht/peer/protocol.ts";
+import { parseNodeId } from "../../../dht/peer/protocol.ts";
 import { idOf, parseTable } from "../../../dht/placement/table.ts";
 import { forgottenPage } from "../../console/dashboard/operations.ts";
 import { joinedPage } from "../../console/forms.ts";
@@ -19,7 +19,8 @@ import { blamingDrive, takeConclusiveSnapshot } from "../../status/snapshot.ts";
 import { statusJson } from "../../status/status.ts";
 import { statusOfAll } from "../../status/status-of-all.ts";
 import { takeSurvey } from "../../status/survey.ts";
-import { blobRoutes } from "./blobs.ts";
+import { answerHeartbeat } from "../nodes/heartbeat.ts";
+import { blobAdminRoutes } from "./blobs.ts";
 import { answerEncryption } from "./encryption.ts";
 import { importRoutes } from "./import/routes.ts";
 import { keyRoutes } from "./keys.ts";
@@ -67,7 +68,7 @@ export function adminRoutes(context: OperatorContext): Router {
   router.get(expressPath("readyz"), (_req, res) => readyz(context, res));
   router.use(
     importRoutes(context),
-    blobRoutes(context),
+    blobAdminRoutes(context),
     webhookRoutes(context),
     keyRoutes(context),
     policyRoutes(context),
@@ -93,17 +94,7 @@ function readyz(context: OperatorContext, res: Response): void {
 async function heartbeat(context: OperatorContext, req: Request, res: Response): Promise<void> {
   const json = await fields(context, req);
   authorizeNode(context, req, json);
-  const nodeInfo = parseNodeInfo(json);
-  // This node has reached itself, perhaps through a load balancer. A new connection may lead to another node.
-  if (nodeInfo.uuid === context.cluster.uuid) res.setHeader("connection", "close");
-  try {
-    sendJson(res, 200, await context.heartbeat.receive(nodeInfo, closeSignal(res)));
-  } catch (error) {
-    if (!(error instanceof CaskError) || error.code !== "UUID_IN_USE") throw error;
-    const own = context.cluster.nodeInfo();
-    const holder = own.uuid === nodeInfo.uuid ? { holder: own } : {};
-    sendJson(res, 409, { error: { code: error.code, message: error.message }, ...holder });
-  }
+  await answerHeartbeat(context, json, res);
 }
 
 /** Joins the node in the field `url`, and all members that it knows. */

@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { Cipher, KEY_BYTES } from "../../../dht/replica/cipher.ts";
+import { Cipher, KEY_BYTES } from "../../../model/encryption/cipher.ts";
 import { hasCustomerKey } from "../../../model/encryption/hashes.ts";
 import type { EncryptionRequest } from "../../../model/encryption/key-selector.ts";
 import type { MultipartUpload, ObjectVersion } from "../../../model/metadata/object-version.ts";

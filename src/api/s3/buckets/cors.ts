@@ -1,14 +1,14 @@
 import type { ServerResponse } from "node:http";
 import type { CorsRule } from "../../../model/buckets/setting-values.ts";
+import { varyBy } from "../../http/transfer/shared-caches.ts";
+import type { S3Context } from "../../serving/context.ts";
 import {
   CORS_METHODS,
   corsInEffect,
   HEADER_NAME,
   problemOfRules,
   RULES_MAX_COUNT,
-} from "../../http/transfer/cors-rules.ts";
-import { varyBy } from "../../http/transfer/shared-caches.ts";
-import type { S3Context } from "../../serving/context.ts";
+} from "../../serving/rules/cors-rules.ts";
 import { type Answer, type S3Exchange, sendEmpty, sendXml } from "../context.ts";
 import { S3Error } from "../errors.ts";
 import type { S3Request } from "../request.ts";

@@ -1,5 +1,4 @@
 import { hasCode, messageOf } from "../../../core/errors.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import type { BucketSettings } from "../../../model/buckets/settings.ts";
 import { FOREIGN_ID } from "../../../model/metadata/foreign-ids.ts";
 import {
@@ -9,6 +8,7 @@ import {
   type Version,
   versionIdOf,
 } from "../../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
 import { httpDate } from "../../http/transfer/dates.ts";
 import { checkAccess } from "../auth/check-access.ts";

@@ -24,7 +24,7 @@ export function clusterNotices(status: Status, risk: Risk): Notice[] {
 function aboutOthersPurge({ purge }: Status): Notice[] {
   if (!purge?.other_nodes.length) return [];
   const summary = `Purged data may remain on ${purge.other_nodes.join(", ")}.`;
-  const remedy = "A node erases it while it runs. One of version 0.10 must be upgraded to purge a single place.";
+  const remedy = "A node erases it while it runs.";
   return [notice("warn", "purge_elsewhere", summary, remedy)];
 }
 

@@ -1,5 +1,5 @@
 import { formatBytes } from "../../../core/format.ts";
-import type { Condition } from "../../../dht/peer/overview-protocol.ts";
+import type { Condition } from "../../schemas/overview.ts";
 import { impactOf } from "../impact.ts";
 import { describe } from "../outlook.ts";
 import type { HealthFacts, ShownNode } from "../snapshot.ts";

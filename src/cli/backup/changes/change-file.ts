@@ -1,6 +1,6 @@
 /** Change files, which add to a snapshot what has happened since. docs/internals/formats.md describes them. */
 
-import type { Vector } from "../../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../../../model/metadata/protocol/replication-protocol.ts";
 import { DamagedFile, EXTENSION, readLines, writeLines } from "../line-file.ts";
 import type { Line, SavedBlob } from "../lines.ts";
 import { FORMAT, FORMAT_MARKER, snapshotMs, snapshotName } from "../snapshot.ts";

@@ -1,8 +1,8 @@
 /** Merges a snapshot and its change files into the lines that a snapshot of that moment would have. */
 
 import { hexOf, keyOfHex } from "../../../core/key.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { KeyTable } from "../../../dht/storage/key-table.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { type ChangedKey, isVersion, type Line, type Saved, type SavedObject, type SavedVersion } from "../lines.ts";
 import { compareLocations } from "../restoring/listed-objects.ts";
 import { readSnapshot } from "../snapshot.ts";

@@ -10,7 +10,7 @@
 
 import type { Cask } from "../../../client/cask-on-node.ts";
 import { CaskError } from "../../../core/errors.ts";
-import type { Vector } from "../../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../../../model/metadata/protocol/replication-protocol.ts";
 import { hasPosition } from "../cluster-info.ts";
 import type { CatalogEntry } from "../snapshots/catalog.ts";
 import { lastSecondWriterReport, sinceAccepted } from "../snapshots/losses.ts";

@@ -5,7 +5,7 @@ import type { RateLimit } from "../../../core/async/rate-limit.ts";
 import { CaskError, hasCode, ignoring } from "../../../core/errors.ts";
 import { MIB } from "../../../core/limits.ts";
 import { SystemRandom } from "../../../core/random.ts";
-import type { Vector } from "../../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../../../model/metadata/protocol/replication-protocol.ts";
 import { whileHeld } from "../announcement.ts";
 import {
   asPartial,

@@ -1,5 +1,5 @@
 import { CaskError, hasCode } from "../../../core/errors.ts";
-import { encryptedSize } from "../../../dht/replica/cipher.ts";
+import { encryptedSize } from "../../../model/encryption/cipher.ts";
 import { CONTENTS } from "../contents.ts";
 import { DamagedFile } from "../line-file.ts";
 import { SNAPSHOTS } from "../snapshot.ts";

@@ -7,7 +7,7 @@ import { CaskError } from "../../../core/errors.ts";
 import { KIB, MIB } from "../../../core/limits.ts";
 import type { Random } from "../../../core/random.ts";
 import { decodeText } from "../../../core/text.ts";
-import { Cipher, KEY_BYTES } from "../../../dht/replica/cipher.ts";
+import { Cipher, KEY_BYTES } from "../../../model/encryption/cipher.ts";
 import type { Target } from "../targets/target.ts";
 
 export const KEY_FOLDER = "cask-key/";

@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } from "node:crypto";
 import type { Random } from "../../../core/random.ts";
-import { Cipher } from "../../../dht/replica/cipher.ts";
+import { Cipher } from "../../../model/encryption/cipher.ts";
 import { CONTENTS, contentAt, contentPath } from "../contents.ts";
 
 /** Ends the name of each encrypted file. Releases before 0.8 therefore take them for the files of other programs. */

@@ -6,7 +6,7 @@ import type { Clock } from "../../../core/async/clock.ts";
 import { retry } from "../../../core/async/retry.ts";
 import { CaskError, hasCode } from "../../../core/errors.ts";
 import type { Random } from "../../../core/random.ts";
-import { KEY_BYTES } from "../../../dht/replica/cipher.ts";
+import { KEY_BYTES } from "../../../model/encryption/cipher.ts";
 import { CONTENTS, contentAt } from "../contents.ts";
 import { EXTENSION } from "../line-file.ts";
 import { Lock } from "../lock.ts";

@@ -3,7 +3,7 @@ import { inOrder } from "../../../core/async/concurrently.ts";
 import { RateLimit } from "../../../core/async/rate-limit.ts";
 import { hasCode, messageOf } from "../../../core/errors.ts";
 import { hexOf } from "../../../core/key.ts";
-import { encryptedSize } from "../../../dht/replica/cipher.ts";
+import { encryptedSize } from "../../../model/encryption/cipher.ts";
 import type { Keyring } from "../../../model/encryption/keyring.ts";
 import { type Saved, type SavedBlob, type SavedBucket, type SavedObject, sizeOf } from "../lines.ts";
 import { blobNamedBy, type RestoreOptions } from "../restore.ts";

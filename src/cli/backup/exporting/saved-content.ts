@@ -1,6 +1,6 @@
 import { createReadStream } from "node:fs";
 import { CaskError, hasCode } from "../../../core/errors.ts";
-import { type Cipher, plainSize } from "../../../dht/replica/cipher.ts";
+import { type Cipher, plainSize } from "../../../model/encryption/cipher.ts";
 import { CUSTOMER_KEY } from "../../../model/encryption/hashes.ts";
 import type { Keyring } from "../../../model/encryption/keyring.ts";
 import { algorithmOf, contentAt, contentPath, hashOfChunks, readContent } from "../contents.ts";

@@ -9,10 +9,10 @@
  * things out and to restrict them. Nothing that it grants is ever installed in place of what the older state has.
  */
 
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { strictest } from "../../../model/buckets/restrictions.ts";
 import { type BucketSettings, DEFAULTS } from "../../../model/buckets/settings.ts";
 import type { Acl } from "../../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { stemOf } from "../../../model/metadata/store/order.ts";
 import { isVersion, type Saved } from "../lines.ts";
 import { ListingCursor } from "./listed-objects.ts";

@@ -1,4 +1,4 @@
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { DIFFERENCE_MAX_MS } from "../../../model/metadata/store/cluster-clock.ts";
 import { decodePublication } from "../../../model/metadata/store/format/codec.ts";
 import type { SavedObject, VersionState } from "../lines.ts";

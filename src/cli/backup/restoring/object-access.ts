@@ -1,8 +1,8 @@
 /** Decides which ACL the restored versions of one object key get. */
 
 import { messageOf } from "../../../core/errors.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import type { Acl } from "../../../model/metadata/object-version.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import type { RestoredObject } from "../../../model/objects/restore.ts";
 import { hasData, type SavedData, type SavedObject, type SavedVersion } from "../lines.ts";
 import type { ListedObject } from "../listing.ts";

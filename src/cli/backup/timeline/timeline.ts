@@ -5,8 +5,8 @@ import { inOrder } from "../../../core/async/concurrently.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { type Key, keyOfBytes, keyOfHex } from "../../../core/key.ts";
 import { quoted } from "../../../core/printable.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { KeyTable } from "../../../dht/storage/key-table.ts";
+import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { type BlobList, isIncludedIn, readBlobList } from "../changes/blob-lists.ts";
 import {
   type ChangeFile,

@@ -1,6 +1,6 @@
 /**
  * MinIO reads a policy with Go's encoding/json, whose `Unmarshal` matches the fields of a struct in any case. cask
- * stores such a policy in IAM's spelling, which all other code and the nodes of 0.10 expect.
+ * stores such a policy in IAM's spelling, which all other code expects.
  */
 
 import { CaskError } from "../../../core/errors.ts";

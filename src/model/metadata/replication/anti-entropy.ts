@@ -5,13 +5,10 @@ import { CaskError, ignoring } from "../../../core/errors.ts";
 import type { Logger } from "../../../core/log.ts";
 import type { Random } from "../../../core/random.ts";
 import type { ClusterView } from "../../../dht/cluster/cluster-view.ts";
-import {
-  COMPARED_MAX_COUNT,
-  type MetadataComparison,
-  type ObjectLocation,
-} from "../../../dht/peer/metadata-protocol.ts";
-import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
 import { isInternal } from "../object-version.ts";
+import { COMPARE_METADATA } from "../protocol/messages.ts";
+import { COMPARED_MAX_COUNT, type MetadataComparison, type ObjectLocation } from "../protocol/metadata-protocol.ts";
+import type { VersionRecord } from "../protocol/replication-protocol.ts";
 import { isIntactWireRow } from "../store/format/checksum.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import type { Replicator } from "./replicator.ts";
@@ -80,7 +77,7 @@ export class MetadataAntiEntropy {
     const digest = needsPeerRows ? "" : digestOf(page);
     const compared = { after: this.after, until, digest };
     // The peer's rows, or null if the digests match, or undefined if the peer is unavailable.
-    const theirs = await peer.member.compareMetadata(compared).catch(ignoreUnavailable);
+    const theirs = await peer.member.ask(COMPARE_METADATA, compared).catch(ignoreUnavailable);
     if (theirs === undefined) return { afterMs: RETRY_MS }; // the next step picks a peer again
     if (theirs) await this.repair(theirs);
 
@@ -90,7 +87,7 @@ export class MetadataAntiEntropy {
     const peerRows = theirs ?? page;
     if (!peerRows.every(isIntactWireRow)) {
       for (const other of others.filter((node) => node.peer !== peer)) {
-        const third = await other.peer.member?.compareMetadata(compared).catch(ignoring("PEER_FAILED"));
+        const third = await other.peer.member?.ask(COMPARE_METADATA, compared).catch(ignoring("PEER_FAILED"));
         if (third) await this.repair(third);
       }
     }

@@ -3,7 +3,8 @@ import { WAIT_MAX_MS, withinLimit } from "../../../core/async/request-limit.ts";
 import { CaskError, hasCode, messageOf } from "../../../core/errors.ts";
 import type { ViewNode } from "../../../dht/cluster/cluster-view.ts";
 import { lastSignOfLife } from "../../../dht/peer/lenient-clock.ts";
-import type { Ballot, ConditionalChange } from "../../../dht/peer/replication-protocol.ts";
+import { DECIDE_CHANGE } from "../protocol/messages.ts";
+import type { Ballot, ConditionalChange } from "../protocol/replication-protocol.ts";
 import type { Condition, Verdict } from "../store/decisions.ts";
 import type { KeyScope } from "../store/version-vectors.ts";
 import { type Freshness, type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
@@ -123,7 +124,7 @@ export class Decider {
     const begunMs = clock.nowMs();
     const unknown = (why: string) => new CaskError("DONT_KNOW", `${baseUrl} decides about conditions, but ${why}`);
     let hasEnded = false;
-    const asking = peer.member.changeFile(change).finally(() => {
+    const asking = peer.member.ask(DECIDE_CHANGE, change).finally(() => {
       hasEnded = true;
     });
     while (!(await untilAny(clock, PROBE_EVERY_MS, [asking], () => hasEnded))) {

@@ -4,7 +4,8 @@ import { withinLimit } from "../../../core/async/request-limit.ts";
 import { SharedRun } from "../../../core/async/shared-run.ts";
 import { CaskError, messageOf } from "../../../core/errors.ts";
 import { lastSignOfLife, lenient } from "../../../dht/peer/lenient-clock.ts";
-import type { MemberRequests } from "../../../dht/peer/peer.ts";
+import type { Messenger } from "../../../dht/peer/messages.ts";
+import { ANNOUNCE_CHANGES, FETCH_CHANGES } from "../protocol/messages.ts";
 import {
   type Announcement,
   type Answers,
@@ -16,7 +17,7 @@ import {
   covers,
   type Header,
   type Vector,
-} from "../../../dht/peer/replication-protocol.ts";
+} from "../protocol/replication-protocol.ts";
 import { LONG_ANSWER_PARTS_COUNT } from "../store/backlog/backlog.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import { marksIn } from "../store/version-vectors.ts";
@@ -144,11 +145,11 @@ export class Exchange {
     this.hasLeft = true;
     const announcement = { from: view().self, header: this.header(), isLeaving: true };
     const leasing = members.nodes.filter(({ uuid }) => this.link(uuid).answer?.hasLease);
-    const told = leasing.map(async ({ peer }) => peer.member?.announceChanges(announcement));
+    const told = leasing.map(async ({ peer }) => peer.member?.ask(ANNOUNCE_CHANGES, announcement));
     await untilAny(clock, LEAVE_WAIT_MS, told, () => false);
   }
 
-  private async ask<T>(uuid: string, request: (peer: MemberRequests) => Promise<T>): Promise<T> {
+  private async ask<T>(uuid: string, request: (peer: Messenger) => Promise<T>): Promise<T> {
     this.link(uuid).askedMs ??= this.options.clock.nowMs();
     try {
       const peer = this.options.view().node(uuid)?.peer.member;
@@ -161,7 +162,7 @@ export class Exchange {
     }
   }
 
-  private async fetch(uuid: string, peer: MemberRequests): Promise<void> {
+  private async fetch(uuid: string, peer: Messenger): Promise<void> {
     const { metastore, members, settled, clock, view } = this.options;
     const link = this.link(uuid);
     const { wantsCurrent } = link;
@@ -185,7 +186,7 @@ export class Exchange {
       const bookmark = metastore.backlog.bookmarkFor(uuid);
       link.isFetching = true;
       try {
-        await peer.fetchChanges({ ...request, wantsCurrent, bookmark }, (parts) => use(parts, onEnd));
+        await peer.askInParts(FETCH_CHANGES, { ...request, wantsCurrent, bookmark }, (parts) => use(parts, onEnd));
       } finally {
         link.isFetching = false;
       }
@@ -209,7 +210,7 @@ export class Exchange {
     return marksIn(seen).every(isKnown) ? seen : table.expanded(seen);
   }
 
-  private async announce(uuid: string, peer: MemberRequests, wish?: { wantsSettled: true }): Promise<Confirmation> {
+  private async announce(uuid: string, peer: Messenger, wish?: { wantsSettled: true }): Promise<Confirmation> {
     const { metastore, settled, view, clock } = this.options;
     const link = this.link(uuid);
     const sentMs = clock.nowMs();
@@ -218,7 +219,7 @@ export class Exchange {
     const { seen = metastore.table.versionVector(), ...carried } = this.rowsFor(link);
     const announcement = { from: view().self, header: this.header(), seen, settled: settled.below(seen) };
     try {
-      const confirmation = await peer.announceChanges({ ...announcement, ...carried, ...wish, ...recall });
+      const confirmation = await peer.ask(ANNOUNCE_CHANGES, { ...announcement, ...carried, ...wish, ...recall });
       this.noteAnswer(uuid, headerOf(uuid, confirmation), { ...seen, ...confirmation.seen }).isLate = false;
       link.tookMs.announcement = clock.nowMs() - sentMs;
       link.confirmedRecordChanges = recordChanges;
@@ -272,7 +273,7 @@ export class Exchange {
     throw new CaskError("DONT_KNOW", `node ${uuid} is not a member that this node knows`);
   }
 
-  /** Answers a peer's `fetchChanges`. An unknown peer gets rows, but neither a lease nor a ballot promise. */
+  /** Answers a peer's FETCH_CHANGES. An unknown peer gets rows, but neither a lease nor a ballot promise. */
   async answerFetch({ member, seen, header, wantsCurrent, bookmark }: ChangesRequest): Promise<Generator<ChangesPart>> {
     const { metastore, members, view } = this.options;
     if (!view().node(member)?.peer.member) return this.changesFor(undefined, { seen, bookmark });

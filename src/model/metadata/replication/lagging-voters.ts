@@ -1,5 +1,5 @@
 import { untilAny } from "../../../core/async/deadlines.ts";
-import { covers } from "../../../dht/peer/replication-protocol.ts";
+import { covers } from "../protocol/replication-protocol.ts";
 import type { Freshness, FreshnessOptions } from "./freshness.ts";
 import type { Link } from "./link.ts";
 import type { Sync } from "./sync-state.ts";

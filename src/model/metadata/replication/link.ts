@@ -1,6 +1,6 @@
 import type { Clock } from "../../../core/async/clock.ts";
 import type { SharedRun } from "../../../core/async/shared-run.ts";
-import type { Answers, ChangesRequest, Confirmation, Header, Vector } from "../../../dht/peer/replication-protocol.ts";
+import type { Answers, ChangesRequest, Confirmation, Header, Vector } from "../protocol/replication-protocol.ts";
 
 /** How long after a fetch a node may read its metadata without asking that peer again. 0 disables leases. */
 const LEASE_MS = 2_000;
@@ -182,4 +182,9 @@ export class Link {
     if (answer.askedMs <= this.returnedMs) return false;
     return clock.nowMs() < answer.askedMs + LEASE_MS && clock.wallMs() < answer.askedWallMs + LEASE_MS;
   }
+}
+
+/** Returns the changes that a node had when it gave this answer, if the answer counts. */
+export function confirmedBy(answer: Link["answer"]): Vector {
+  return answer?.hasMetadata && answer.knowsSame ? answer.versionVector : {};
 }

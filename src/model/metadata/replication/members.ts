@@ -3,13 +3,7 @@ import { withTimeout } from "../../../core/async/deadlines.ts";
 import { SharedRun } from "../../../core/async/shared-run.ts";
 import type { Random } from "../../../core/random.ts";
 import type { ClusterView, ViewNode } from "../../../dht/cluster/cluster-view.ts";
-import {
-  type Ballot,
-  compareBallots,
-  type Header,
-  joinVectors,
-  type Role,
-} from "../../../dht/peer/replication-protocol.ts";
+import { type Ballot, compareBallots, type Header, joinVectors, type Role } from "../protocol/replication-protocol.ts";
 import { allowsDisjointQuorums, majorityOf } from "../quorums.ts";
 import type { ClockView } from "../store/cluster-clock.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
@@ -37,8 +31,6 @@ export interface MembersOptions {
 interface Saved {
   /** The nodes that may have confirmed changes. Only a full round takes a removed one off this list. */
   readonly members: readonly string[];
-  /** Nothing reads this, but 0.10 can open the database only with it. */
-  readonly older: readonly string[];
   /** Every acknowledged change is on at least this many members. */
   readonly leastQuorum: number;
   /** The quorum of this node that all members have stored. */
@@ -105,7 +97,7 @@ export class Members {
   /** A complete database without saved membership predates version 0.3, in which every known node was a member. */
   private firstState(): Saved {
     const { writeQuorum, leastReplicas, self } = this.options.view();
-    const fresh = { older: [], leastQuorum: writeQuorum, toldQuorum: writeQuorum, ballot: { number: 0, life: "" } };
+    const fresh = { leastQuorum: writeQuorum, toldQuorum: writeQuorum, ballot: { number: 0, life: "" } };
     if (!this.options.metastore.isComplete) return { ...fresh, members: [] };
     const others = this.options.view().nodes.flatMap(({ uuid, peer }) => (peer.member ? uuid : []));
     return { ...fresh, members: [self, ...others], leastQuorum: leastReplicas };
@@ -275,8 +267,6 @@ export class Members {
       quorum,
       leastQuorum,
       keepMs: this.options.keepMs,
-      hasEvents: true,
-      hasRewrites: true,
       ballot,
       roles: Object.fromEntries(roles),
       ...(removed.length > 0 && { removed }),

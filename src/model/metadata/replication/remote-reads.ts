@@ -1,7 +1,8 @@
 import { withTimeout } from "../../../core/async/deadlines.ts";
 import { CaskError } from "../../../core/errors.ts";
-import { ANSWER_TIMEOUT_MS, type MetadataAnswer, type MetadataQuery } from "../../../dht/peer/metadata-protocol.ts";
 import { spreadReplicas } from "../../../dht/placement/failure-domains.ts";
+import { QUERY_METADATA } from "../protocol/messages.ts";
+import { ANSWER_TIMEOUT_MS, type MetadataAnswer, type MetadataQuery } from "../protocol/metadata-protocol.ts";
 import { decodeObject, liveColumnsOf } from "../store/format/codec.ts";
 import type { Listing } from "../store/lists.ts";
 import type { MembersOptions } from "./members.ts";
@@ -21,7 +22,7 @@ export async function askPeers(options: MembersOptions, asked: Question): Promis
   // The drives of one machine stop and fall behind together, so each attempt goes to another one.
   for (const node of spreadReplicas(inTurn, () => true, NODES_MAX_COUNT).chosen) {
     const late = () => new CaskError("PEER_SLOW", `${node.baseUrl} did not respond in time`);
-    const answer = node.peer.member?.queryMetadata(query) as Promise<MetadataAnswer>;
+    const answer = node.peer.member?.ask(QUERY_METADATA, query) as Promise<MetadataAnswer>;
     const given = await withTimeout(clock, ANSWER_TIMEOUT_MS, answer, late).catch(() => null);
     if (given) return { ...given, files: given.files.map((row) => decodeObject(liveColumnsOf(row, row.changedMs))) };
   }

@@ -1,29 +1,16 @@
 import { withTimeout } from "../../../core/async/deadlines.ts";
 import type { StepResult } from "../../../core/async/worker.ts";
-import { covers, type Vector } from "../../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../protocol/replication-protocol.ts";
 import { catchingUp } from "../store/sqlite-file.ts";
 import { MARK } from "../store/version-vectors.ts";
-import type { Freshness } from "./freshness.ts";
-import type { Link } from "./link.ts";
+import { Chores, type ChoresOptions } from "./chores.ts";
+import { confirmedBy, type Link } from "./link.ts";
 import type { RoundStart } from "./members.ts";
-import { Reconfiguration, type ReconfigurationOptions } from "./reconfiguration.ts";
-import type { Settling } from "./settling.ts";
-import type { Sync } from "./sync-state.ts";
+import { Reconfiguration } from "./reconfiguration.ts";
+import { RoundSchedule, type RoundScheduleOptions } from "./round-schedule.ts";
 
 /** Rounds renew the leases. */
 export const ROUND_EVERY_MS = 600;
-
-/** A node makes rounds for this time after its start and after each request of a client. */
-const BUSY_MS = 10_000;
-
-/** An idle node fetches from one peer at this interval, so that metadata converges without client traffic. */
-const IDLE_FETCH_EVERY_MS = 60_000;
-
-/** A learner fetches from one voter at this interval, because uploads are not announced to it. */
-const LEARNER_FETCH_EVERY_MS = 2_500;
-
-/** An idle node asks all peers at this interval while it is cut off, behind, or unsure of the cluster time. */
-const RETRY_EVERY_MS = 5_000;
 
 /**
  * A member's metadata is complete after this many full rounds. With fewer, it could miss a row that moves from a node
@@ -34,50 +21,39 @@ const COMPLETING_ROUNDS_COUNT = 3;
 /** Series are retired when the version vector has this many more entries than there are nodes. */
 const SPARE_SERIES_COUNT = 20;
 
-/** While metadata changes, a node adds a change of its own this often, so that peers can detect a restored copy. */
-const TRACE_EVERY_MS = 60_000;
-
-export interface RoundsOptions extends ReconfigurationOptions {
+export interface RoundsOptions extends RoundScheduleOptions, Pick<ChoresOptions, "settling"> {
   /** How many surplus series the version vector may have before they are retired. The default is SPARE_SERIES_COUNT. */
   readonly spareSeriesCount?: number | undefined;
-  readonly freshness: Pick<Freshness, "pull" | "isCutOff">;
-  readonly settling: Pick<Settling, "spread" | "count">;
-  readonly sync: Sync;
 }
 
 /** Fetches from all nodes while there is a reason. A round is *full* when all have answered, or have handed over. */
 export class Rounds {
   readonly reconfiguration: Reconfiguration;
   private readonly options: RoundsOptions;
-  private usedMs: number;
-  private surveyedMs: number;
+  private readonly schedule: RoundSchedule;
+  private readonly chores: Chores;
   /** `Members.seat` when the round began. */
   private seat = 0;
-  private askedMs = Number.NEGATIVE_INFINITY;
   private idleCount = 0;
-  private liveNodes = "";
   /** The round in progress, which lasts until all nodes have answered. */
   private round: (RoundStart & { readonly turn: number }) | undefined;
   private completingCount = 0;
   private retiredCount = 0;
-  private traced = { changeCount: 0, atMs: Number.NEGATIVE_INFINITY };
-  /** At the last step: the changes that began on this node, and `Settling.count`. */
-  private last = { ownCount: 0, spreadCount: 0, isSpread: true };
 
   constructor(options: RoundsOptions) {
     this.options = options;
     this.reconfiguration = new Reconfiguration(options);
-    this.usedMs = options.clock.nowMs();
-    this.surveyedMs = this.usedMs;
+    this.schedule = new RoundSchedule(options, this.reconfiguration);
+    this.chores = new Chores(options);
   }
 
   get isBusy(): boolean {
-    return this.options.clock.nowMs() < this.usedMs + BUSY_MS;
+    return this.schedule.isBusy;
   }
 
   /** Called for each request of a client. */
   noteUse(): void {
-    this.usedMs = this.options.clock.nowMs();
+    this.schedule.noteUse();
   }
 
   async step(): Promise<StepResult> {
@@ -88,69 +64,29 @@ export class Rounds {
       // A stopping node doesn't wait for the end. An error of the disk shows as one of this worker.
       await withTimeout(clock, ROUND_EVERY_MS, exchange.incoming.finishBacklog(), catchingUp);
     }
-    this.leaveTrace();
-    this.spreadOwnRows();
-    this.survey();
+    this.chores.run();
     if (members.isLearner) await this.reconfiguration.fillVacancy();
-    if (this.hasReason()) {
+
+    this.schedule.noticeVoters();
+    if (this.schedule.isRoundDue()) {
       const isFull = await this.makeRound();
       if (isFull && !members.isComplete) return "busy";
-    } else if (begunMs >= this.askedMs + (members.isLearner ? LEARNER_FETCH_EVERY_MS : IDLE_FETCH_EVERY_MS)) {
-      const live = members.nodes.filter((node) => node.live).map(({ uuid }) => exchange.link(uuid));
-      this.askedMs = begunMs;
-      live[this.idleCount++ % live.length]?.fetch.run().catch(() => undefined); // gossip detects dead nodes
+    } else if (this.schedule.isFetchDue(begunMs)) {
+      this.fetchFromNextPeer(begunMs);
     }
     return { afterMs: Math.max(0, begunMs + ROUND_EVERY_MS - clock.nowMs()) };
   }
 
-  private hasReason(): boolean {
-    const { metastore, exchange, freshness, members, sync, view, clock } = this.options;
-    const voting = [view().ownNode, ...members.nodes].filter(({ uuid, live }) => live && !members.learns(uuid));
-    const liveNodes = voting.map(({ uuid, draining }) => `${uuid} ${draining}`).join();
-    if (liveNodes !== this.liveNodes) this.noteUse(); // a node that is back may know more, and a draining one resigns
-    this.liveNodes = liveNodes;
-    if (sync.state === "starting" || !members.isComplete) return true;
-    const isUnsure = () => metastore.clock.newMs() === null || exchange.incoming.mayBeNewer() || freshness.isCutOff;
-    if (members.isLearner) return clock.nowMs() >= this.askedMs + LEARNER_FETCH_EVERY_MS && isUnsure();
-    if (this.isBusy) return true;
-    const isWaiting = members.needsRound || isUnsure() || !this.reconfiguration.isWanted;
-    if (isWaiting) return clock.nowMs() >= this.askedMs + RETRY_EVERY_MS;
-    // A peer may have raised its quorum since the last round, and only another round raises the least quorum. If that
-    // peer stopped first, this node would have to assume that it holds changes alone.
-    return members.leastQuorum < members.quorum && clock.nowMs() >= this.askedMs + IDLE_FETCH_EVERY_MS;
-  }
-
-  /** Rounds leave learners out, but `stable` needs their answers. */
-  private survey(): void {
-    const { metastore, exchange, members, clock } = this.options;
-    if (clock.nowMs() < this.surveyedMs + IDLE_FETCH_EVERY_MS) return;
-    this.surveyedMs = clock.nowMs();
-    const vector = metastore.table.versionVector();
-    for (const { uuid, answer, fetch } of exchange.everyone) {
-      if (members.learns(uuid) && !covers(confirmedBy(answer), vector)) fetch.run().catch(() => undefined);
-    }
-  }
-
-  private leaveTrace(): void {
-    const { metastore, members, clock } = this.options;
-    const { changeCount, atMs } = this.traced;
-    if (changeCount === metastore.changeCount || clock.nowMs() < atMs + TRACE_EVERY_MS || !members.isComplete) return;
-    this.traced = { changeCount: metastore.changeCount, atMs: clock.nowMs() };
-    metastore.write("leaveTrace").catch(() => undefined); // the disk may be full
-  }
-
-  /** Workers write rows, too. Those that no request has announced by the next step are announced here. */
-  private spreadOwnRows(): void {
-    const { metastore, settling } = this.options;
-    const { last } = this;
-    if (!last.isSpread && settling.count === last.spreadCount) void settling.spread();
-    const { ownCount } = metastore;
-    this.last = { ownCount, spreadCount: settling.count, isSpread: ownCount === last.ownCount };
+  private fetchFromNextPeer(atMs: number): void {
+    const { exchange, members } = this.options;
+    const live = members.nodes.filter((node) => node.live).map(({ uuid }) => exchange.link(uuid));
+    this.schedule.noteAsked(atMs);
+    live[this.idleCount++ % live.length]?.fetch.run().catch(() => undefined); // gossip detects dead nodes
   }
 
   private async makeRound(): Promise<boolean> {
     const { metastore, exchange, members, settled, clock } = this.options;
-    this.askedMs = clock.nowMs();
+    this.schedule.noteAsked(clock.nowMs());
     if (this.seat !== members.seat) {
       this.seat = members.seat;
       this.round = undefined;
@@ -227,8 +163,4 @@ export class Rounds {
       own.map(([series, number]) => [series, Math.min(number, ...answers.map((vector) => vector[series] ?? 0))]),
     );
   }
-}
-
-function confirmedBy(answer: Link["answer"]): Vector {
-  return answer?.hasMetadata && answer.knowsSame ? answer.versionVector : {};
 }

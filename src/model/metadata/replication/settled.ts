@@ -1,4 +1,4 @@
-import { below, joinVectors, type Vector } from "../../../dht/peer/replication-protocol.ts";
+import { below, joinVectors, type Vector } from "../protocol/replication-protocol.ts";
 import type { MetadataStore } from "../store/metadata-store.ts";
 import type { KeyScope } from "../store/version-vectors.ts";
 import type { Members } from "./members.ts";

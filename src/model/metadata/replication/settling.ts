@@ -3,7 +3,7 @@ import { endOfTick } from "../../../core/async/end-of-tick.ts";
 import { WAIT_MAX_MS } from "../../../core/async/request-limit.ts";
 import { CaskError, withAddress } from "../../../core/errors.ts";
 import { lastSignOfLife, lenient } from "../../../dht/peer/lenient-clock.ts";
-import type { Header } from "../../../dht/peer/replication-protocol.ts";
+import type { Header } from "../protocol/replication-protocol.ts";
 import { countCopies } from "../quorums.ts";
 import { type FreshnessOptions, PATIENCE_MS } from "./freshness.ts";
 import type { Link } from "./link.ts";

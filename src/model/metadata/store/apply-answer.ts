@@ -1,6 +1,6 @@
 /** Applies a peer's answer to a pull: its rows and its version vectors. `backlog/` does so in steps for a long one. */
 
-import type { ChangesEnd, VersionRecord } from "../../../dht/peer/replication-protocol.ts";
+import type { ChangesEnd, VersionRecord } from "../protocol/replication-protocol.ts";
 import { keepLatest, markIfOutlived } from "./changes.ts";
 import { markIncomplete } from "./local-state.ts";
 import { merge } from "./merge.ts";

@@ -2,9 +2,9 @@
 
 import { CaskError } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
-import { covers, type Vector } from "../../../dht/peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import type { ObjectLocation } from "../protocol/metadata-protocol.ts";
+import { covers, type Vector } from "../protocol/replication-protocol.ts";
 import { decodeVersion } from "./format/codec.ts";
 import { IS_VERSION } from "./format/predicates.ts";
 import { OPEN, type VersionRow } from "./format/stored-row.ts";

@@ -3,7 +3,7 @@
  */
 
 import type { Key } from "../../../core/key.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
+import type { ObjectLocation } from "../protocol/metadata-protocol.ts";
 import { decodeDetails } from "./format/codec.ts";
 import type { VersionRow } from "./format/stored-row.ts";
 import type { MetadataStore } from "./metadata-store.ts";

@@ -25,9 +25,9 @@
 import { hash } from "node:crypto";
 import * as v from "valibot";
 import { text } from "../../../core/json.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { collection, json, type Reading } from "../collection.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import type { ObjectLocation } from "../protocol/metadata-protocol.ts";
 import { detailsOf, encodeOrder, publishedIn } from "./format/codec.ts";
 import { LIVE, type NewVersion, NONCURRENT } from "./format/stored-row.ts";
 import { compareOrders, ID_TIME_CHARS, timeOfId } from "./order.ts";

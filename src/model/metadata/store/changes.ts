@@ -1,7 +1,6 @@
 /** Metadata writes that originate on this node. `merge.ts` applies those of peers. */
 
 import { hash } from "node:crypto";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { partsOf } from "../internal-objects.ts";
 import {
   exactVersionCondition,
@@ -10,6 +9,7 @@ import {
   type Order,
   SYSTEM_BUCKET,
 } from "../object-version.ts";
+import type { ObjectLocation } from "../protocol/metadata-protocol.ts";
 import { dueMark, SETTINGS_CHANGES } from "./bucket-deletions.ts";
 import { isChangeFencedOff, isFencedOff } from "./bucket-fence.ts";
 import { newStamp } from "./events/stamps.ts";

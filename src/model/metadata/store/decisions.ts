@@ -1,6 +1,5 @@
 /** Evaluates conditional writes and stores their Paxos proposal, both in one transaction. */
 
-import { type Ballot, compareBallots, type VersionChange } from "../../../dht/peer/replication-protocol.ts";
 import {
   etagOf,
   exactVersionCondition,
@@ -13,6 +12,7 @@ import {
   SYSTEM_BUCKET,
   type Version,
 } from "../object-version.ts";
+import { type Ballot, compareBallots, type VersionChange } from "../protocol/replication-protocol.ts";
 import { deletionsOf, hasMissedDeletion } from "./bucket-deletions.ts";
 import { isFencedOff } from "./bucket-fence.ts";
 import { lastPublishedMs, markIfOutlived, publishable, publishOrdered } from "./changes.ts";

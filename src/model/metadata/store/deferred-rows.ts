@@ -1,6 +1,6 @@
 import { KIB } from "../../../core/limits.ts";
-import { hasEncryption } from "../../../dht/peer/encryption-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import { hasEncryption } from "../protocol/encryption-protocol.ts";
 import type { NewVersion } from "./format/stored-row.ts";
 import type { MetadataStore } from "./metadata-store.ts";
 

@@ -1,13 +1,13 @@
 /** Garbage collection in the metadata: expires versions, selects the blobs to remove, and purges rows. */
 
 import { isKey, type Key } from "../../../core/key.ts";
-import { isRewritten } from "../../../dht/peer/encryption-protocol.ts";
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import type { Deletion } from "../../../dht/peer/peer.ts";
-import type { Vector } from "../../../dht/peer/replication-protocol.ts";
 import { collection } from "../collection.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS, partsOf, uploadOf } from "../internal-objects.ts";
 import { type MetadataRow, type ObjectDetails, type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+import { isRewritten } from "../protocol/encryption-protocol.ts";
+import type { ObjectLocation } from "../protocol/metadata-protocol.ts";
+import type { Vector } from "../protocol/replication-protocol.ts";
 import { correctTotals, endParts, expire, keepLatest } from "./changes.ts";
 import { hasOpenProposal } from "./decisions.ts";
 import { unneededRows } from "./events/purging.ts";

@@ -1,6 +1,6 @@
 /** State in the metadata database that is not replicated. */
 import { crc32 } from "node:zlib";
-import type { Vector } from "../../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../protocol/replication-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** False until this table was compared with all members: it may lack what was on a lost disk. */

@@ -4,8 +4,8 @@
  * and `merge.ts` carries out their results. Which of an object's different rows is current is decided by `order.ts`.
  */
 
-import type { VersionRecord, VersionState } from "../../../dht/peer/replication-protocol.ts";
 import { isProtected, madePrivateMs, type Publication } from "../object-version.ts";
+import type { VersionRecord, VersionState } from "../protocol/replication-protocol.ts";
 import { isIntact, isPlausible } from "./format/checksum.ts";
 import { decodeHistory, kindOfSize, type RowHistory } from "./format/codec.ts";
 import { MUTABLE_ATTRIBUTES, type MutableAttribute, withAttributesFrom } from "./format/details-updates.ts";

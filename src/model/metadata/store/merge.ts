@@ -1,6 +1,6 @@
 /** Stores one row of a peer, as `merge-rule.ts` decides. */
 
-import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
+import type { VersionRecord } from "../protocol/replication-protocol.ts";
 import { mergeProposal, PROPOSAL_ID } from "./decisions.ts";
 import { isIntact, isIntactWireRow } from "./format/checksum.ts";
 import { detailsOf, hasChangedAttributes, isObjectSize } from "./format/codec.ts";

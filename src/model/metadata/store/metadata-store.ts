@@ -10,6 +10,9 @@ import type { Key } from "../../../core/key.ts";
 import type { Logger } from "../../../core/log.ts";
 import type { Random } from "../../../core/random.ts";
 import type { Deletion } from "../../../dht/peer/peer.ts";
+import { isSameFile } from "../../../dht/storage/fs/pinned-folders.ts";
+import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
+import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
 import {
   type Bookmark,
   type ChangesEnd,
@@ -17,10 +20,7 @@ import {
   covers,
   type Vector,
   type VersionRecord,
-} from "../../../dht/peer/replication-protocol.ts";
-import { isSameFile } from "../../../dht/storage/fs/pinned-folders.ts";
-import { FORMER_CONTENTS, NEW_CONTENTS } from "../internal-objects.ts";
-import { type ObjectVersion, SYSTEM_BUCKET } from "../object-version.ts";
+} from "../protocol/replication-protocol.ts";
 import { Backlog, type BacklogSizes, beginsBacklog, endedEarly } from "./backlog/backlog.ts";
 import type { BackupItem, BackupQuery } from "./backup-listing.ts";
 import { type ClockView, ClusterClock } from "./cluster-clock.ts";

@@ -9,7 +9,7 @@ import {
   joinVectors,
   type Vector,
   type VersionRecord,
-} from "../../../dht/peer/replication-protocol.ts";
+} from "../protocol/replication-protocol.ts";
 import { purgedEvents } from "./events/purged-events.ts";
 import { isObjectSize, wireRowOf } from "./format/codec.ts";
 import { IS_OBJECT } from "./format/predicates.ts";

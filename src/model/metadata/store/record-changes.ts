@@ -1,7 +1,7 @@
 /** Tells which records have changed, so that a change of one makes nobody read all of them again. */
 
-import { below, type Vector } from "../../../dht/peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import { below, type Vector } from "../protocol/replication-protocol.ts";
 import { OPEN } from "./format/stored-row.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 import { versionVector } from "./version-vectors.ts";

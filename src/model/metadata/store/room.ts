@@ -1,8 +1,8 @@
 import { CaskError, SPACE_ADVICE } from "../../../core/errors.ts";
 import { groupsOf } from "../../../core/groups.ts";
 import { KIB } from "../../../core/limits.ts";
-import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../object-version.ts";
+import type { VersionRecord } from "../protocol/replication-protocol.ts";
 import { isObjectSize } from "./format/codec.ts";
 import { PARTS } from "./format/predicates.ts";
 import { FEW_ROWS_BYTES, storedBytesOf, WITH_LOG_FACTOR } from "./row-space.ts";

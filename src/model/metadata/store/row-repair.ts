@@ -1,7 +1,7 @@
 /** Compares rows with a peer's for anti-entropy, and replaces those that the disk has damaged. */
 
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
-import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
+import type { ObjectLocation } from "../protocol/metadata-protocol.ts";
+import type { VersionRecord } from "../protocol/replication-protocol.ts";
 import { keepLatest, recount } from "./changes.ts";
 import { columnsOf, hasChecksum, isIntact } from "./format/checksum.ts";
 import { kindOfSize, wireRowOf } from "./format/codec.ts";

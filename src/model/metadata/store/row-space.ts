@@ -3,7 +3,7 @@
 import { CaskError } from "../../../core/errors.ts";
 import { KIB, MIB } from "../../../core/limits.ts";
 import { metadataMarginOf } from "../../../core/space-policy.ts";
-import type { VersionRecord } from "../../../dht/peer/replication-protocol.ts";
+import type { VersionRecord } from "../protocol/replication-protocol.ts";
 import type { SqliteFile } from "./sqlite-file.ts";
 
 /** Rows up to this size are *few*: they fit into one step of the ballast, together with their log. */

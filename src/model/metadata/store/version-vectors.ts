@@ -5,13 +5,7 @@
  * leave the vector, and a *mark* stands for them. A mark is an entry like any other, so it can be retired, too.
  */
 import { hash } from "node:crypto";
-import {
-  below,
-  type ChangesEnd,
-  covers,
-  type Vector,
-  type VersionRecord,
-} from "../../../dht/peer/replication-protocol.ts";
+import { below, type ChangesEnd, covers, type Vector, type VersionRecord } from "../protocol/replication-protocol.ts";
 import { IS_OBJECT, IS_VERSION, LIVE_OF_KEY } from "./format/predicates.ts";
 import { LIVE, OPEN } from "./format/stored-row.ts";
 import { after } from "./lists.ts";

@@ -1,4 +1,4 @@
-import type { Vector } from "../../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../../metadata/protocol/replication-protocol.ts";
 import type { DeletionSweepOptions } from "./deletion-sweep.ts";
 
 /** Passes over all bans are so far apart that they take about a thousandth of the time. */

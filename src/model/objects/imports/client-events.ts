@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import type { Vector } from "../../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../../metadata/protocol/replication-protocol.ts";
 import type { ObjectEvent } from "../../metadata/store/events/event.ts";
 import { isExpiryMarker } from "../../metadata/store/versions/imported.ts";
 import type { Uses } from "../services.ts";

@@ -1,10 +1,10 @@
 import * as v from "valibot";
 import { checkBucket } from "../../../core/bucket-name.ts";
 import { text } from "../../../core/json.ts";
-import { type Vector, vector } from "../../../dht/peer/replication-protocol.ts";
 import type { BucketRequests } from "../../buckets/bucket-requests.ts";
 import { type BucketSettings, DEFAULTS } from "../../buckets/settings.ts";
 import { collection, json } from "../../metadata/collection.ts";
+import { type Vector, vector } from "../../metadata/protocol/replication-protocol.ts";
 import type { Uses } from "../services.ts";
 import { ClientEvents } from "./client-events.ts";
 import { type ImportLedger, knownRecord, refused } from "./ledger.ts";

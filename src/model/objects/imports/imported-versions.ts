@@ -1,7 +1,7 @@
-import type { ObjectLocation } from "../../../dht/peer/metadata-protocol.ts";
 import { importedId } from "../../metadata/foreign-ids.ts";
 import { checkObjectKey } from "../../metadata/object-key.ts";
 import type { Lock, ObjectAttributes, Version } from "../../metadata/object-version.ts";
+import type { ObjectLocation } from "../../metadata/protocol/metadata-protocol.ts";
 import type { Known } from "../../metadata/replication/replicator.ts";
 import type { NewVersion } from "../../metadata/store/format/stored-row.ts";
 import { CHANGED_IN_CASK, type ImportedRow, type Refusal } from "../../metadata/store/versions/imported.ts";

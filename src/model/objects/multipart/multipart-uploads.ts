@@ -6,7 +6,7 @@ import { CaskError, hasCode, ignoring } from "../../../core/errors.ts";
 import { asTransfer } from "../../../core/memory/transfers.ts";
 import type { Upload } from "../../../dht/blobs/put.ts";
 import type { ByteRange } from "../../../dht/peer/peer.ts";
-import type { Cipher } from "../../../dht/replica/cipher.ts";
+import type { Cipher } from "../../encryption/cipher.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { partsOf } from "../../metadata/internal-objects.ts";
 import { checkObjectKey, keyAfter } from "../../metadata/object-key.ts";

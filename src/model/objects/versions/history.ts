@@ -1,7 +1,6 @@
 import { checkBucket } from "../../../core/bucket-name.ts";
 import { CaskError, hasCode, messageOf } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
-import type { VersionChange } from "../../../dht/peer/replication-protocol.ts";
 import { Expiry } from "../../buckets/expiry.ts";
 import type { BucketSettings } from "../../buckets/settings.ts";
 import { rowIdOf } from "../../metadata/foreign-ids.ts";
@@ -13,6 +12,7 @@ import {
   type ObjectVersion,
   type Version,
 } from "../../metadata/object-version.ts";
+import type { VersionChange } from "../../metadata/protocol/replication-protocol.ts";
 import { DIFFERENCE_MAX_MS } from "../../metadata/store/cluster-clock.ts";
 import { ANY_STATE } from "../../metadata/store/decisions.ts";
 import type { Listing, ListStep } from "../../metadata/store/lists.ts";

@@ -2,9 +2,9 @@ import { createHash, hash } from "node:crypto";
 import { CaskError, hasCode } from "../../../core/errors.ts";
 import type { Get } from "../../../dht/blobs/get.ts";
 import { type Put, tooFewReplicas } from "../../../dht/blobs/put.ts";
-import { encryptedSize } from "../../../dht/replica/cipher.ts";
 import { encodeFooter } from "../../../dht/replica/footer.ts";
 import { closeOpened, discardChunks } from "../../../dht/replica/opened.ts";
+import { encryptedSize } from "../../encryption/cipher.ts";
 import {
   isLiveObject,
   type ObjectDetails,

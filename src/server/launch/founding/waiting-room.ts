@@ -7,10 +7,10 @@ import { pathOf } from "../../../api/schemas/routes.ts";
 import type { Config } from "../../../config/config.ts";
 import type { Clock } from "../../../core/async/clock.ts";
 import { silentLogger } from "../../../core/log.ts";
+import { secretsOf } from "../../../dht/node/settings.ts";
 import { answeringChallenges } from "../../../dht/peer/proof.ts";
 import { deriveNodeSecret, HEADER } from "../../../dht/peer/protocol.ts";
 import { Certificates } from "../../node/certificates.ts";
-import { secretsOf } from "../../node/members.ts";
 import { type Founder, SURVEY_PATH } from "./survey.ts";
 
 const LIVENESS_PATHS = ["/healthz", "/minio/health/live"];

@@ -5,8 +5,8 @@ import type {
   Unsent,
 } from "../../../api/schemas/continuous-backup.ts";
 import { type BackupSetting, targetLabel } from "../../../config/backup-setting.ts";
+import { Succession } from "../../../core/async/succession.ts";
 import { messageOf } from "../../../core/errors.ts";
-import { Succession } from "../../../dht/cluster/succession.ts";
 import type { MetadataServices } from "../../../model/metadata/replication/replicator.ts";
 import { hasSeenKey, isOverdueForDaily, keyOf, PROGRESS, type Progress, statusOf } from "./progress.ts";
 

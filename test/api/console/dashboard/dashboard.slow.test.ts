@@ -1,9 +1,9 @@
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
+import type { NodeOverview } from "../../../../src/api/schemas/overview.ts";
+import { parseOverview } from "../../../../src/api/schemas/overview.ts";
 import { SystemClock } from "../../../../src/core/async/clock.ts";
 import { STOP_TIMEOUT_MS } from "../../../../src/core/limits.ts";
-import type { NodeOverview } from "../../../../src/dht/peer/overview-protocol.ts";
-import { parseOverview } from "../../../../src/dht/peer/overview-protocol.ts";
 import { type StartedNode, startNode } from "../../../../src/server/node/start-node.ts";
 
 const SECRET = "a secret for tests";

@@ -1,7 +1,7 @@
 import { bar, nodesSection, workSection } from "../../../../src/api/console/dashboard/nodes-section.ts";
+import type { NodeOverview } from "../../../../src/api/schemas/overview.ts";
 import type { ClusterSnapshot, ShownNode } from "../../../../src/api/status/snapshot.ts";
 import type { MemberStatus } from "../../../../src/api/status/status.ts";
-import type { NodeOverview } from "../../../../src/dht/peer/overview-protocol.ts";
 import { reportOf, surveyOf } from "../../../support/fakes/surveys.ts";
 
 const GIB = 2 ** 30;

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { healthSection } from "../../../../src/api/console/dashboard/health-section.ts";
 import { operations } from "../../../../src/api/console/dashboard/operations.ts";
 import { repairSection } from "../../../../src/api/console/dashboard/repair-section.ts";
+import type { NodeHealth } from "../../../../src/api/schemas/overview.ts";
 import { Traffic } from "../../../../src/api/serving/traffic.ts";
 import { clusterNotices } from "../../../../src/api/status/health/cluster-notices.ts";
 import { assessHealth } from "../../../../src/api/status/health/health.ts";
@@ -9,7 +10,6 @@ import { ownNotices } from "../../../../src/api/status/health/node-notices.ts";
 import { overviewOf, type ShownNode } from "../../../../src/api/status/snapshot.ts";
 import type { MemberStatus, Status } from "../../../../src/api/status/status.ts";
 import { statusOfAll } from "../../../../src/api/status/status-of-all.ts";
-import type { NodeHealth } from "../../../../src/dht/peer/overview-protocol.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { stub } from "../../../support/fakes/stub.ts";
 import { reportOf, surveyOf } from "../../../support/fakes/surveys.ts";
@@ -89,7 +89,7 @@ function member(said: Partial<MemberStatus> = {}): MemberStatus {
     base_url: "http://b",
     state: "alive",
     writeable: true,
-    version: "0.10.0",
+    version: "0.11.0",
     replication: 2,
     max_replication: 3,
     zone: null,
@@ -149,7 +149,7 @@ function statusOf({
     node: {
       uuid: "self",
       base_url: "http://self",
-      version: "0.10.0",
+      version: "0.11.0",
       backend: "disk",
       store: "s",
       started: "2026-01-01T00:00:00.000Z",

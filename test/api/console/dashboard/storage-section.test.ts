@@ -7,6 +7,7 @@ import { type ShownNode, takeSnapshot } from "../../../../src/api/status/snapsho
 import { nameOf, type Status } from "../../../../src/api/status/status.ts";
 import { startNode } from "../../../../src/server/node/start-node.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
+import { messengerOf } from "../../../support/fakes/messenger.ts";
 import { isPending, spyLog, stub } from "../../../support/fakes/stub.ts";
 import { reportOf, surveyOf } from "../../../support/fakes/surveys.ts";
 import { nodeInfoOf } from "../../../support/gossip/node-infos.ts";
@@ -100,13 +101,13 @@ test("the dashboard asks the live members, and waits a second for them", async (
     nodeInfo: nodeInfoOf(state, { zone: "rack" }),
   }));
   const overviewAt = async (uuid: string) =>
-    uuid === "suspect" ? clock.sleep(5_000) : { version: "0.10.0+abc", notices: [], report: reportOf() };
+    uuid === "suspect" ? clock.sleep(5_000) : { version: "0.11.0+abc", notices: [], report: reportOf() };
   const nodes = ["own", "suspect", "alive", "dead", "left"].map((uuid) => ({
     uuid,
     live: uuid !== "dead" && uuid !== "left",
     peer: {
       unreachableBecause: uuid === "suspect" ? "refused" : null,
-      member: uuid !== "own" && { overview: () => overviewAt(uuid) },
+      member: uuid !== "own" && messengerOf(stub({ overview: () => overviewAt(uuid) })),
     },
   }));
   const view = { nodes, ringDigest: "", node: (uuid: string) => nodes.find((node) => node.uuid === uuid) };
@@ -171,8 +172,8 @@ test("the dashboard asks the live members, and waits a second for them", async (
     ["suspect", false, false],
   ]);
   expect(snapshot.status.members.slice(0, 2)).toMatchObject([
-    { version: "0.10.0", unreachable_because: "refused", state_since_seconds: 2.5, zone: "rack" },
-    { version: "0.10.0+abc", unreachable_because: null },
+    { version: "0.11.0", unreachable_because: "refused", state_since_seconds: 2.5, zone: "rack" },
+    { version: "0.11.0+abc", unreachable_because: null },
   ]);
   expect(log.debug).toHaveBeenCalledTimes(1);
 });

@@ -1,4 +1,4 @@
-import { problemOfRules } from "../../../../src/api/http/transfer/cors-rules.ts";
+import { problemOfRules } from "../../../../src/api/serving/rules/cors-rules.ts";
 import type { CorsRule } from "../../../../src/model/buckets/setting-values.ts";
 import { type StartedNode, startNode } from "../../../../src/server/node/start-node.ts";
 

@@ -4,23 +4,23 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import express from "express";
 import { SecretCheck } from "../../../../src/api/access/secret-check.ts";
-import { sendError } from "../../../../src/api/http/transfer/responses.ts";
-import { localRoutes } from "../../../../src/api/main/nodes/routes.ts";
+import { replicaRoutes } from "../../../../src/api/main/nodes/routes.ts";
 import { SystemClock } from "../../../../src/core/async/clock.ts";
 import { keyOfBytes } from "../../../../src/core/key.ts";
 import { MIB } from "../../../../src/core/limits.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
 import { continuedBody } from "../../../../src/dht/blobs/continued-body.ts";
+import { thisMachine } from "../../../../src/dht/node/machine.ts";
 import { type BlobBody, type RemotePeer, sourceOfBytes } from "../../../../src/dht/peer/peer.ts";
 import { answeringChallenges } from "../../../../src/dht/peer/proof.ts";
 import { parseNodeInfo } from "../../../../src/dht/peer/protocol.ts";
+import { ForegroundLoad } from "../../../../src/dht/repair/foreground-load.ts";
 import { LocalPeer } from "../../../../src/dht/replica/local-peer.ts";
 import { readVerified } from "../../../../src/dht/replica/verify.ts";
 import { Inventory } from "../../../../src/dht/storage/inventory.ts";
-import { thisMachine } from "../../../../src/server/node/machine.ts";
 import { HEALTHY_WRITES } from "../../../support/fakes/healthy-writes.ts";
+import { listenerOf } from "../../../support/fakes/listener.ts";
 import { streamOf, stub } from "../../../support/fakes/stub.ts";
 import { IDLE, unwired } from "../../../support/fakes/unwired.ts";
 import { type DiskUnderTest, openDisk } from "../../../support/storage/disk-under-test.ts";
@@ -49,9 +49,14 @@ async function connect(): Promise<void> {
     isIncomplete: () => false,
     onQuarantined: () => undefined,
   });
-  const context = { ...parts, localPeer, cluster: { uuid: "n" }, secrets: new SecretCheck([SECRET]) };
-  const app = express().use(localRoutes(stub({ ...context, readTimeoutMs: 10_000, writeTimeoutMs: 10_000 })));
-  app.use(((error, req, res, _next) => sendError(req, res, error, services)) as express.ErrorRequestHandler);
+  const context = {
+    ...parts,
+    localPeer,
+    foreground: new ForegroundLoad(services.clock),
+    cluster: { uuid: "n" },
+    secrets: new SecretCheck([SECRET]),
+  };
+  const app = listenerOf(replicaRoutes(stub({ ...context, readTimeoutMs: 10_000, writeTimeoutMs: 10_000 })), services);
   server = createServer(answeringChallenges(app, () => [SECRET])).listen(0, "127.0.0.1");
   await once(server, "listening");
   const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { SecretCheck } from "../../../../src/api/access/secret-check.ts";
-import { guard } from "../../../../src/api/main/nodes/routes.ts";
+import { guard } from "../../../../src/api/main/nodes/guard.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 
 const SECRET = "known to all of them";

@@ -1,12 +1,11 @@
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import express from "express";
 import { SecretCheck } from "../../../../src/api/access/secret-check.ts";
-import { sendError } from "../../../../src/api/http/transfer/responses.ts";
 import { getLocal } from "../../../../src/api/main/nodes/get-replica.ts";
-import { guard, localRoutes } from "../../../../src/api/main/nodes/routes.ts";
-import type { PeerContext } from "../../../../src/api/serving/context.ts";
+import { guard } from "../../../../src/api/main/nodes/guard.ts";
+import { replicaRoutes } from "../../../../src/api/main/nodes/routes.ts";
+import type { PeerContext } from "../../../../src/api/serving/blob-context.ts";
 import { SystemClock } from "../../../../src/core/async/clock.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../../src/core/key.ts";
@@ -14,12 +13,14 @@ import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../../../src/core/limit
 import { silentLogger } from "../../../../src/core/log.ts";
 import { decodeReplicas, encodeAsked, encodeBatch } from "../../../../src/dht/peer/batch-protocol.ts";
 import { answeringChallenges } from "../../../../src/dht/peer/proof.ts";
+import { ForegroundLoad } from "../../../../src/dht/repair/foreground-load.ts";
 import { LocalPeer } from "../../../../src/dht/replica/local-peer.ts";
 import { WriteState } from "../../../../src/dht/replica/write-state.ts";
 import { Inventory } from "../../../../src/dht/storage/inventory.ts";
 import { MemoryBackend } from "../../../../src/dht/storage/memory.ts";
 import { FakeResponse } from "../../../support/fakes/fake-response.ts";
 import { HEALTHY_WRITES } from "../../../support/fakes/healthy-writes.ts";
+import { listenerOf } from "../../../support/fakes/listener.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 import { outcomeOf, streamOf, stub } from "../../../support/fakes/stub.ts";
 import { IDLE, unwired } from "../../../support/fakes/unwired.ts";
@@ -58,6 +59,7 @@ beforeEach(async () => {
   );
   const context: Partial<PeerContext> = {
     localPeer: store,
+    foreground: new ForegroundLoad(clock),
     backend,
     cluster: { uuid: "self", view: () => ({ membersDigest: "digest" }) } as never,
     writes,
@@ -68,9 +70,7 @@ beforeEach(async () => {
     clock,
     log: silentLogger(),
   };
-  const app = express().use(localRoutes(context as PeerContext));
-  app.use(((error, req, res, _next) =>
-    sendError(req, res, error, { log: silentLogger(), clock })) as express.ErrorRequestHandler);
+  const app = listenerOf(replicaRoutes(context as PeerContext), { log: silentLogger(), clock });
   server = createServer(answeringChallenges(app, () => [SECRET])).listen(0, "127.0.0.1");
   await once(server, "listening");
 });

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { putLocal } from "../../../../src/api/main/nodes/routes.ts";
-import type { PeerContext } from "../../../../src/api/serving/context.ts";
+import { putLocal } from "../../../../src/api/main/nodes/put-replica.ts";
+import type { PeerContext } from "../../../../src/api/serving/blob-context.ts";
 import { keyOfBytes } from "../../../../src/core/key.ts";
 import { MIB } from "../../../../src/core/limits.ts";
 import { silentLogger } from "../../../../src/core/log.ts";

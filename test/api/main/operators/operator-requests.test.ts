@@ -187,7 +187,7 @@ describe("the source of the fast path", () => {
       access,
       get: { getCached: open, tryOpenSmall: open },
       fates: NO_FATES,
-      objects: { bans: { mayHave: () => isDeleted } },
+      rules: { mayBeBanned: () => isDeleted },
       foreground: { begin: () => ended },
       metrics: { requests: { observe } },
       traffic: { note },

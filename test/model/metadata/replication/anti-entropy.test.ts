@@ -5,6 +5,7 @@ import type { ClusterView } from "../../../../src/dht/cluster/cluster-view.ts";
 import { MetadataAntiEntropy } from "../../../../src/model/metadata/replication/anti-entropy.ts";
 import type { MetadataStore } from "../../../../src/model/metadata/store/metadata-store.ts";
 import { openMetadataStore } from "../../../conformance/metadata-store.ts";
+import { messengerOf } from "../../../support/fakes/messenger.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 import { stub } from "../../../support/fakes/stub.ts";
 import { noneSpared } from "../../../support/fakes/unwired.ts";
@@ -39,7 +40,9 @@ async function setUp(names: readonly string[]) {
     asked.push(answer?.length ?? 0);
     return answer;
   };
-  const comparison = comparisonOf(own, [{ uuid: "other", live: true, peer: { member: { compareMetadata } } }]);
+  const comparison = comparisonOf(own, [
+    { uuid: "other", live: true, peer: { member: messengerOf({ compareMetadata }) } },
+  ]);
   const damage = (set: string, name: string) =>
     (own.table as unknown as { run(sql: string, name: string): void }).run(
       `UPDATE versions SET ${set} WHERE name = ?`,
@@ -151,7 +154,7 @@ test("continues 50 ms later after the last key of an answer that may lack the re
   const nodes = ["a", "b", "c", "own", "dead"].map((uuid) => ({
     uuid,
     live: uuid !== "dead",
-    peer: { member: uuid === "c" ? { compareMetadata } : {} },
+    peer: { member: messengerOf(uuid === "c" ? { compareMetadata } : {}) },
   }));
   const comparison = new MetadataAntiEntropy(
     stub({

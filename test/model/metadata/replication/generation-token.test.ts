@@ -6,7 +6,7 @@ import { openTable } from "../../../../src/model/metadata/store/table.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { slow, whileBlocked } from "../../../support/fakes/slow.ts";
 import { spyLog, stub } from "../../../support/fakes/stub.ts";
-import { hooksOf, unwired } from "../../../support/fakes/unwired.ts";
+import { hooksOf, unwiredNode } from "../../../support/fakes/unwired-node.ts";
 import { addObject } from "../../../support/metadata/rows.ts";
 
 const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silentLogger() };
@@ -14,7 +14,7 @@ const parts = { clock: new ManualClock(), random: new SystemRandom(), log: silen
 /** Starts a node on an image of its list. `identity` is what it keeps outside of the list. */
 async function start(identity: { namesToken: string | null }, image?: Uint8Array) {
   const table = openTable(":memory:", parts.random.hex(6), image);
-  const metastore = new MetadataStore({ hooks: unwired().metastore, path: ":memory:", ...parts }, table);
+  const metastore = new MetadataStore({ hooks: unwiredNode().metastore, path: ":memory:", ...parts }, table);
   const setNamesToken = async (token: string) => {
     identity.namesToken = token;
   };
@@ -92,7 +92,7 @@ it("renews the token at once after a change, then every second while metadata ch
 it("saves a token only when the database has it, and ignores changes after the stop", async () => {
   const clock = new ManualClock();
   const log = spyLog();
-  const metastore = await MetadataStore.open({ hooks: unwired().metastore, path: ":memory:", ...parts });
+  const metastore = await MetadataStore.open({ hooks: unwiredNode().metastore, path: ":memory:", ...parts });
   await metastore.write("markComplete");
   const write = slow(metastore.write.bind(metastore));
   metastore.write = write;

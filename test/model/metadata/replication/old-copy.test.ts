@@ -1,4 +1,4 @@
-import { hooksOf } from "../../../support/fakes/unwired.ts";
+import { hooksOf } from "../../../support/fakes/unwired-node.ts";
 import { Stage } from "../../../support/sim/protocol/stage.ts";
 
 test.each([

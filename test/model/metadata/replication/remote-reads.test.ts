@@ -1,6 +1,7 @@
 import { askPeers } from "../../../../src/model/metadata/replication/remote-reads.ts";
 import { answerOf } from "../../../../src/model/objects/lookup.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
+import { messengerOf } from "../../../support/fakes/messenger.ts";
 import { isPending, stub } from "../../../support/fakes/stub.ts";
 
 const QUERY = { kind: "file", bucket: "docs", prefix: "a", delimiter: "", from: "", limit: 1 } as const;
@@ -10,8 +11,8 @@ test("asks three other live nodes from a random one on, each for two seconds", a
   const asked: string[] = [];
   const nodes = ["a", "b", "c", "self", "dead", "d"].map((uuid) => {
     const queryMetadata = ({ lacksNames }: { lacksNames: boolean }) =>
-      new Promise(() => asked.push(`${uuid} ${lacksNames}`));
-    return { uuid, live: uuid !== "dead", peer: { member: { queryMetadata } } };
+      new Promise<never>(() => asked.push(`${uuid} ${lacksNames}`));
+    return { uuid, live: uuid !== "dead", peer: { member: messengerOf({ queryMetadata }) } };
   });
   const metastore = { table: { versionVector: () => ({}) }, isComplete: false };
   const answer = askPeers(

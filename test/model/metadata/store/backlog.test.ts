@@ -3,7 +3,7 @@ import { type MetadataTable, openTable } from "../../../../src/model/metadata/st
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 import { spyLog } from "../../../support/fakes/stub.ts";
-import { unwired } from "../../../support/fakes/unwired.ts";
+import { unwiredNode } from "../../../support/fakes/unwired-node.ts";
 import { storeAsBacklog } from "../../../support/metadata/answers.ts";
 
 let nowMs = 1_000;
@@ -45,7 +45,7 @@ function storeOf(table: MetadataTable): MetadataStore {
   const backlogSizes = { partCount: 3, stepCount: 3, atOnceCount: 3 };
   return new MetadataStore(
     {
-      hooks: unwired().metastore,
+      hooks: unwiredNode().metastore,
       path: ":memory:",
       clock: new ManualClock(),
       random: new SeededRandom(1),

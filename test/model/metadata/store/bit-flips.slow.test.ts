@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { parseChangesPart } from "../../../../src/dht/peer/replication-protocol.ts";
+import { parseChangesPart } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 import { outcomeOf } from "../../../support/fakes/stub.ts";
 import {

@@ -1,13 +1,14 @@
 import type { DatabaseSync } from "node:sqlite";
 import { silentLogger } from "../../../../src/core/log.ts";
-import type { ChangesEnd, VersionRecord } from "../../../../src/dht/peer/replication-protocol.ts";
+import type { ChangesEnd, VersionRecord } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { MetadataAntiEntropy } from "../../../../src/model/metadata/replication/anti-entropy.ts";
 import { markerOf } from "../../../../src/model/metadata/store/format/codec.ts";
 import { MetadataStore } from "../../../../src/model/metadata/store/metadata-store.ts";
 import { idAt } from "../../../../src/model/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";
+import { messengerOf } from "../../../support/fakes/messenger.ts";
 import { stub } from "../../../support/fakes/stub.ts";
-import { unwired } from "../../../support/fakes/unwired.ts";
+import { unwiredNode } from "../../../support/fakes/unwired-node.ts";
 import { matchesChecksum } from "../../../support/metadata/rows.ts";
 
 const idOf = (ms: number) => idAt(ms).padEnd(32, "0");
@@ -168,10 +169,10 @@ describe("a row with a wrong checksum", () => {
         const nodes = others.map((other, i) => {
           const compareMetadata = async (compared: Parameters<MetadataAntiEntropy["answer"]>[0]) =>
             other.answer(compared);
-          return { uuid: `${i}`, live: true, peer: { member: { compareMetadata } } };
+          return { uuid: `${i}`, live: true, peer: { member: messengerOf({ compareMetadata }) } };
         });
         const metastore = new MetadataStore(
-          stub({ hooks: unwired().metastore, path: ":memory:", clock: { wallMs: () => 0, nowMs: () => 0 } }),
+          stub({ hooks: unwiredNode().metastore, path: ":memory:", clock: { wallMs: () => 0, nowMs: () => 0 } }),
           table,
         );
         const view = () => ({ self: "own", nodes });

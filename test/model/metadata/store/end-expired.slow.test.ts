@@ -12,14 +12,14 @@ import { MetadataStore } from "../../../../src/model/metadata/store/metadata-sto
 import { openTable } from "../../../../src/model/metadata/store/table.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { stub } from "../../../support/fakes/stub.ts";
-import { unwired } from "../../../support/fakes/unwired.ts";
+import { unwiredNode } from "../../../support/fakes/unwired-node.ts";
 import { addObject } from "../../../support/metadata/rows.ts";
 
 /** A bucket with 500 expired files. Other nodes need `spreadMs` for each step. */
 async function expiredFiles(spreadMs = 0, log = silentLogger()) {
   const clock = new ManualClock();
   const metastore = await MetadataStore.open({
-    hooks: unwired().metastore,
+    hooks: unwiredNode().metastore,
     path: ":memory:",
     clock,
     random: new SystemRandom(),

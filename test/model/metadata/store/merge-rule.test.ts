@@ -1,4 +1,4 @@
-import type { VersionRecord } from "../../../../src/dht/peer/replication-protocol.ts";
+import type { VersionRecord } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { liveColumnsOf } from "../../../../src/model/metadata/store/format/codec.ts";
 import {
   publishedDetails,

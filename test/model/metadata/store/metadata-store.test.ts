@@ -1,10 +1,10 @@
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { CHANGES_PART_CHARS } from "../../../../src/dht/peer/replication-protocol.ts";
+import { CHANGES_PART_CHARS } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { openTable } from "../../../../src/model/metadata/store/table.ts";
 import { metadataStoreConformance, openMetadataStore } from "../../../conformance/metadata-store.ts";
-import { hooksOf } from "../../../support/fakes/unwired.ts";
+import { hooksOf } from "../../../support/fakes/unwired-node.ts";
 import { addObject } from "../../../support/metadata/rows.ts";
 import { TemporaryFolders } from "../../../support/processes/temporary-folder.ts";
 

@@ -1,7 +1,7 @@
 import { keyOfBytes } from "../../../../src/core/key.ts";
 import { DAY_MS } from "../../../../src/core/limits.ts";
-import type { VersionChange } from "../../../../src/dht/peer/replication-protocol.ts";
 import type { ObjectVersion } from "../../../../src/model/metadata/object-version.ts";
+import type { VersionChange } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { idAt } from "../../../../src/model/metadata/store/order.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";
 import { amend, amended } from "../../../../src/model/metadata/store/versions/amendments.ts";

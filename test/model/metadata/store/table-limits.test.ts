@@ -1,5 +1,5 @@
 import { keyOfBytes } from "../../../../src/core/key.ts";
-import type { VersionRecord } from "../../../../src/dht/peer/replication-protocol.ts";
+import type { VersionRecord } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { type NewVersion, UNFINISHED } from "../../../../src/model/metadata/store/format/stored-row.ts";
 import { after } from "../../../../src/model/metadata/store/lists.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";

@@ -1,6 +1,6 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { ChangesPart } from "../../../../src/dht/peer/replication-protocol.ts";
+import type { ChangesPart } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { MetadataStore } from "../../../../src/model/metadata/store/metadata-store.ts";
 import { SqliteFile } from "../../../../src/model/metadata/store/sqlite-file.ts";
 import { type MetadataTable, openTable } from "../../../../src/model/metadata/store/table.ts";
@@ -10,7 +10,7 @@ import { ManualClock, settle } from "../../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 import { slow, whileBlocked } from "../../../support/fakes/slow.ts";
 import { isPending, spyLog, streamOf, stub } from "../../../support/fakes/stub.ts";
-import { hooksOf, unwired } from "../../../support/fakes/unwired.ts";
+import { hooksOf, unwiredNode } from "../../../support/fakes/unwired-node.ts";
 import { TemporaryFolders } from "../../../support/processes/temporary-folder.ts";
 
 describe("a metadata store", () => {
@@ -19,7 +19,7 @@ describe("a metadata store", () => {
   afterEach(() => jest.restoreAllMocks());
   const optionsFor = (path: string) => ({
     path,
-    hooks: unwired().metastore,
+    hooks: unwiredNode().metastore,
     clock: new ManualClock(),
     random: new SeededRandom(1),
     log: spyLog(),

@@ -5,14 +5,14 @@ import { MetadataStore } from "../../../../src/model/metadata/store/metadata-sto
 import { AccessTimes } from "../../../../src/model/objects/gc/access-times.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { spyLog, stub } from "../../../support/fakes/stub.ts";
-import { unwired } from "../../../support/fakes/unwired.ts";
+import { unwiredNode } from "../../../support/fakes/unwired-node.ts";
 
 const HOUR_MS = 3_600_000;
 
 async function setUp(maxBytes: number | null = 1_000) {
   const clock = new ManualClock();
   const parts = { clock, random: new SystemRandom(), log: silentLogger() };
-  const metastore = await MetadataStore.open({ hooks: unwired().metastore, path: ":memory:", ...parts });
+  const metastore = await MetadataStore.open({ hooks: unwiredNode().metastore, path: ":memory:", ...parts });
   const accessTimes = new AccessTimes({ metastore, buckets: { evicts: () => maxBytes !== null }, ...parts });
   const written = jest.spyOn(metastore, "write");
   const put = async (name: string) => {

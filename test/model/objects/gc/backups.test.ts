@@ -3,13 +3,13 @@ import { SystemRandom } from "../../../../src/core/random.ts";
 import { MetadataStore } from "../../../../src/model/metadata/store/metadata-store.ts";
 import { Backups } from "../../../../src/model/objects/gc/backups.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
-import { unwired } from "../../../support/fakes/unwired.ts";
+import { unwiredNode } from "../../../support/fakes/unwired-node.ts";
 
 describe("a backup", () => {
   async function setUp() {
     const clock = new ManualClock(1_000_000);
     const metastore = await MetadataStore.open({
-      hooks: unwired().metastore,
+      hooks: unwiredNode().metastore,
       path: ":memory:",
       clock,
       random: new SystemRandom(),

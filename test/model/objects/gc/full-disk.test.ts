@@ -10,7 +10,7 @@ import { FullDisk } from "../../../../src/model/objects/gc/full-disk.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 import { stub } from "../../../support/fakes/stub.ts";
-import { hooksOf, unwired } from "../../../support/fakes/unwired.ts";
+import { hooksOf, unwiredNode } from "../../../support/fakes/unwired-node.ts";
 import { chargeForMetadata } from "../../../support/sim/metadata-space.ts";
 import { SimDisk } from "../../../support/sim/sim-disk.ts";
 
@@ -25,7 +25,7 @@ async function setUp(backlogSizes = BACKLOG_SIZES) {
   chargeForMetadata(table, disk);
   const metastore = new MetadataStore(
     {
-      hooks: unwired().metastore,
+      hooks: unwiredNode().metastore,
       path: ":memory:",
       clock: new ManualClock(),
       random: new SeededRandom(1),

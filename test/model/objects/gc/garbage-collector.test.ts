@@ -7,7 +7,7 @@ import { GarbageCollector } from "../../../../src/model/objects/gc/garbage-colle
 import { Steps } from "../../../conformance/steps.ts";
 import { slow, whileBlocked } from "../../../support/fakes/slow.ts";
 import { spyLog, stub } from "../../../support/fakes/stub.ts";
-import { unwired } from "../../../support/fakes/unwired.ts";
+import { unwiredNode } from "../../../support/fakes/unwired-node.ts";
 import { LinkedNodes } from "../../../support/metadata/linked-nodes.ts";
 import { KEEP_MS, openObjectNodes } from "../../../support/metadata/object-nodes.ts";
 import { replicatorStub } from "../../../support/metadata/replicator.ts";
@@ -21,7 +21,7 @@ async function openPair(removeReplica: (key: Key) => Promise<void> = async () =>
   const { clock, parts, metastores, replicators } = network;
   const own = { metastore: metastores.a, replicator: replicators.a, view: () => network.viewOf("a") };
   const collector = new GarbageCollector({
-    ...unwired().collector,
+    ...unwiredNode().collector,
     ...parts,
     ...own,
     buckets: new Buckets(metastores.a),
@@ -364,7 +364,7 @@ describe("a step of the removal", () => {
     const others = [..."abc"].filter((uuid) => uuid !== self).map((uuid) => ({ uuid, live: uuid !== "a" }));
     const collector = new GarbageCollector(
       stub({
-        ...unwired().collector,
+        ...unwiredNode().collector,
         ...steps.slow({ removeReplica: null }),
         log,
         keepMs: 7,

@@ -75,7 +75,7 @@ export async function runLife(life: Life, { built = ".", previous, showsSteps }:
 function buildPrevious(folder: string): string {
   const built = join(folder, "previous");
   mkdirSync(built);
-  buildRelease("0.10.0", built);
+  buildRelease("0.11.0", built);
   return built;
 }
 

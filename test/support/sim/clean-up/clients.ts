@@ -4,6 +4,7 @@ import { CaskError, hasCode } from "../../../../src/core/errors.ts";
 import type { Key } from "../../../../src/core/key.ts";
 import { BlobListing } from "../../../../src/dht/blobs/listing.ts";
 import { closeOpened } from "../../../../src/dht/replica/opened.ts";
+import { blobRulesOf } from "../../../../src/server/node/blob-rules.ts";
 import { stub } from "../../fakes/stub.ts";
 import type { NodeRun } from "../node-run.ts";
 import type { Content } from "./ledger.ts";
@@ -68,8 +69,8 @@ export class Clients {
     const { key } = content.blob;
     const { state, entitledByMs } = content;
     const begunMs = cluster.time.nowMs;
-    const result = await this.site.ask(async ({ blobs, objects, parts }) => {
-      const context = { get: blobs.get, objects, blobReads: parts.cleanUp.blobReads };
+    const result = await this.site.ask(async ({ blobs, parts }) => {
+      const context = { get: blobs.get, rules: blobRulesOf(stub(parts)) };
       const served = publicContent(stub(context), key, { isBackup: how === "backup" });
       if (how === "HEAD") await served.size(signal);
       else closeOpened(served.getCached?.() ?? (await served.open(signal)));

@@ -23,7 +23,7 @@ export const CLEAN_UP_MUTANTS = [
       {
         file: "src/api/main/blobs/public-content.ts",
         from: "async size(signal) {\n      await admit();",
-        to: "async size(signal) {\n      await objects.bans.assertAllowed(key);",
+        to: "async size(signal) {\n      await rules.assertNotBanned(key);",
       },
     ],
   },
@@ -73,6 +73,6 @@ export const CLEAN_UP_MUTANTS = [
     name: "cache-keeps-marked-blobs",
     what: "a download leaves a marked or deleted blob in the cache",
     hunter: "clean-up",
-    edits: [{ file: "src/server/node/blobs.ts", from: "!mayBeEndangered(fates, key)", to: "true" }],
+    edits: [{ file: "src/dht/node/blobs.ts", from: "!mayBeEndangered(fates, key)", to: "true" }],
   },
 ] as const;

@@ -89,9 +89,9 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "sender-replaced",
     "no node goes on for a dead sender",
-    ["dht/cluster/succession.ts", "if (holder === self) return true;", 'if (holder !== "") return holder === self;'],
+    ["core/async/succession.ts", "if (holder === self) return true;", 'if (holder !== "") return holder === self;'],
   ],
-  ["one-sender", "all nodes send", ["dht/cluster/succession.ts", "if (holder === self) return true;", "return true;"]],
+  ["one-sender", "all nodes send", ["core/async/succession.ts", "if (holder === self) return true;", "return true;"]],
   [
     "rule-keeps-cursor",
     "a rule that is written again loses its backlog",

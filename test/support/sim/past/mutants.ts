@@ -58,7 +58,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "trace-left",
     "a node that only stores the changes of others makes none of its own",
-    ["model/metadata/replication/rounds.ts", "    this.leaveTrace();\n", ""],
+    ["model/metadata/replication/chores.ts", "    this.leaveTrace();\n", ""],
   ],
   [
     "ask-after-start",

@@ -257,7 +257,7 @@ const RULES: ReadonlyArray<readonly [name: string, what: string, ...edits: Edit[
   [
     "rounds-on-need",
     "idle nodes make rounds",
-    ["model/metadata/replication/rounds.ts", "if (this.hasReason()) {", "if (this.hasReason() || members) {"],
+    ["model/metadata/replication/rounds.ts", "if (this.schedule.isRoundDue()) {", "if (members) {"],
   ],
   [
     "carry-rows",

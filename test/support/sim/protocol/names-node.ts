@@ -3,7 +3,7 @@ import { Worker } from "../../../../src/core/async/worker.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
 import type { ClusterView } from "../../../../src/dht/cluster/cluster-view.ts";
-import type { MemberRequests } from "../../../../src/dht/peer/peer.ts";
+import type { Messenger } from "../../../../src/dht/peer/messages.ts";
 import { Buckets } from "../../../../src/model/buckets/buckets.ts";
 import { conditionOf } from "../../../../src/model/buckets/expiry.ts";
 import { Replicator } from "../../../../src/model/metadata/replication/replicator.ts";
@@ -13,7 +13,9 @@ import { callTable } from "../../../../src/model/metadata/store/writer/thread.ts
 import { GarbageCollector } from "../../../../src/model/objects/gc/garbage-collector.ts";
 import { Objects, type ObjectsOptions } from "../../../../src/model/objects/objects.ts";
 import { PUT_NOWHERE } from "../../fakes/fake-put.ts";
-import { IDLE, unwired } from "../../fakes/unwired.ts";
+import { messengerOf } from "../../fakes/messenger.ts";
+import { IDLE } from "../../fakes/unwired.ts";
+import { unwiredNode } from "../../fakes/unwired-node.ts";
 import { SimClock } from "../sim-clock.ts";
 import { isHalfApplied, judgeWrite, TINY_BACKLOGS } from "./backlog-judge.ts";
 import type { Host, World } from "./world.ts";
@@ -27,9 +29,9 @@ export class NamesNode {
   readonly replicator: Replicator;
   readonly objects: Objects;
   readonly collector: GarbageCollector;
-  readonly wiring = unwired();
+  readonly wiring = unwiredNode();
   private readonly world: World;
-  private readonly peers = new Map<string, { member: MemberRequests; isGo: false }>();
+  private readonly peers = new Map<string, { member: Messenger; isGo: false }>();
   private gossipCount = -1;
   private cached: { readonly text: string; readonly view: ClusterView } | undefined;
 
@@ -79,7 +81,7 @@ export class NamesNode {
     this.replicator = replicator;
     this.objects = new Objects({ ...above, keepMs, put: PUT_NOWHERE, get: {} } as unknown as ObjectsOptions);
     this.collector = new GarbageCollector({
-      ...unwired().collector,
+      ...unwiredNode().collector,
       ...above,
       removeReplica: async () => undefined,
       keepMs,
@@ -122,7 +124,7 @@ export class NamesNode {
         uuid,
         baseUrl: uuid,
         zone: this.world.zoneOf(uuid),
-        version: "0.10.0",
+        version: "0.11.0",
         live: !dead.has(uuid),
         draining: draining.has(uuid),
         peer,
@@ -136,7 +138,7 @@ export class NamesNode {
 
   private peerOf(to: string) {
     const { world } = this;
-    const member: Pick<MemberRequests, "fetchChanges" | "announceChanges" | "changeFile" | "queryMetadata"> = {
+    const member = messengerOf({
       fetchChanges: async (request, use) => {
         const answer = async ({ replicator }: NamesNode) => [...(await replicator.exchange.answerFetch(request))];
         return use(world.stream(this, to, await world.call(this, to, "fetch", answer)));
@@ -147,8 +149,8 @@ export class NamesNode {
       },
       changeFile: (change) => world.call(this, to, "decide", (at) => at.replicator.decider.decide(change)),
       queryMetadata: (query) => world.call(this, to, "ask", (at) => at.objects.lookup.answer(query)),
-    };
-    if (!this.peers.has(to)) this.peers.set(to, { member: member as MemberRequests, isGo: false });
+    });
+    if (!this.peers.has(to)) this.peers.set(to, { member, isGo: false });
     return this.peers.get(to);
   }
 }

@@ -1,4 +1,4 @@
-import type { ChangesPart } from "../../../../src/dht/peer/replication-protocol.ts";
+import type { ChangesPart } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { openTable } from "../../../../src/model/metadata/store/table.ts";
 import type { Script } from "./stage.ts";
 

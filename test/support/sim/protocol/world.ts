@@ -1,6 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import type { ChangesPart } from "../../../../src/dht/peer/replication-protocol.ts";
 import { etagOf, type StaleReads } from "../../../../src/model/metadata/object-version.ts";
+import type { ChangesPart } from "../../../../src/model/metadata/protocol/replication-protocol.ts";
 import { SeededRandom } from "../../fakes/seeded-random.ts";
 import { contradictionIn, type Operation, type Shown } from "../consistency/linearizable.ts";
 import { SimTime } from "../sim-clock.ts";

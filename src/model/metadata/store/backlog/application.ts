@@ -9,10 +9,10 @@
  */
 
 import { CaskError } from "../../../../core/errors.ts";
-import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
-import type { ChangesEnd, Vector, VersionRecord } from "../../../../dht/peer/replication-protocol.ts";
 import { ALL_PARTS, ALL_SIDECARS, FORMER_CONTENTS, NEW_CONTENTS } from "../../internal-objects.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
+import type { ObjectLocation } from "../../protocol/metadata-protocol.ts";
+import type { ChangesEnd, Vector, VersionRecord } from "../../protocol/replication-protocol.ts";
 import { adoptVectors, mergeAll } from "../apply-answer.ts";
 import { keepLatest, markIfOutlived } from "../changes.ts";
 import { mergePurgedEvents } from "../events/purged-events.ts";
@@ -91,7 +91,7 @@ export function stepBacklog(db: SqliteFile, limit: number): boolean {
       return true;
     }
 
-    saveState(db, { ...state, progress: { ...progress, format: FORMAT } });
+    saveState(db, { ...state, progress });
     db.exec(`PRAGMA user_version = ${HALF_APPLIED_FORMAT}`);
     return false;
   });

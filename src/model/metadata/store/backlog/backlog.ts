@@ -6,7 +6,7 @@ import {
   type ChangesEnd,
   type ChangesPart,
   type VersionRecord,
-} from "../../../../dht/peer/replication-protocol.ts";
+} from "../../protocol/replication-protocol.ts";
 import type { MetadataRoom } from "../room.ts";
 import { catchingUp } from "../sqlite-file.ts";
 import type { MetadataTable } from "../table.ts";

@@ -5,7 +5,7 @@
 
 import { constants, deflateSync, inflateSync } from "node:zlib";
 import { CaskError } from "../../../../core/errors.ts";
-import type { Bookmark, ChangesEnd, VersionRecord } from "../../../../dht/peer/replication-protocol.ts";
+import type { Bookmark, ChangesEnd, VersionRecord } from "../../protocol/replication-protocol.ts";
 import { requireRoom, storedBytesOf } from "../row-space.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { expanded, versionVector } from "../version-vectors.ts";
@@ -40,8 +40,6 @@ export interface Progress {
   listedId: string | null;
   mergedCount: number;
   postponedCount: number;
-  /** Only 0.10 reads this. It would otherwise finish the backlog with the lowest format. */
-  readonly format?: number;
   readonly wasEmpty: boolean;
 }
 

@@ -1,6 +1,7 @@
 /** Reads the events of a bucket between two version vectors. The first one is the reader's *cursor*. */
-import { below, covers, joinVectors, type Vector } from "../../../../dht/peer/replication-protocol.ts";
+
 import type { Version } from "../../object-version.ts";
+import { below, covers, joinVectors, type Vector } from "../../protocol/replication-protocol.ts";
 import { decodeVersion, withoutParts } from "../format/codec.ts";
 import { hasEvent, STAMPS, type StampName, stampIn } from "../format/predicates.ts";
 import { OPEN } from "../format/stored-row.ts";

@@ -4,7 +4,7 @@ import {
   PURGED_EVENTS_MAX_COUNT,
   type PurgedEvents,
   type Vector,
-} from "../../../../dht/peer/replication-protocol.ts";
+} from "../../protocol/replication-protocol.ts";
 import { STAMPS, type StampName } from "../format/predicates.ts";
 import { GONE } from "../format/stored-row.ts";
 import type { SqliteFile } from "../sqlite-file.ts";

@@ -1,5 +1,5 @@
 /** Keeps rows with undelivered events from being purged. Their data is garbage-collected as usual. */
-import type { Vector } from "../../../../dht/peer/replication-protocol.ts";
+import type { Vector } from "../../protocol/replication-protocol.ts";
 import { stampIn } from "../format/predicates.ts";
 import { GONE, type NumberedRow } from "../format/stored-row.ts";
 import type { SqliteFile } from "../sqlite-file.ts";

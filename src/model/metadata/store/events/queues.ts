@@ -5,9 +5,9 @@
 
 import * as v from "valibot";
 import { CaskError } from "../../../../core/errors.ts";
-import { covers, type Vector, vector } from "../../../../dht/peer/replication-protocol.ts";
 import { collection, json } from "../../collection.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
+import { covers, type Vector, vector } from "../../protocol/replication-protocol.ts";
 import { putRecord, remove } from "../changes.ts";
 import { after } from "../lists.ts";
 import { encodeRecord, readRecord, recordEntries, recordPageEnd } from "../record-rows.ts";

@@ -2,8 +2,9 @@
  * A row moves to a later number with each change. Its *stamps* never move: one names the change that published it,
  * and another the change that expired, evicted or destroyed it. Each stamp is one event.
  */
-import type { Vector } from "../../../../dht/peer/replication-protocol.ts";
+
 import { SYSTEM_BUCKET } from "../../object-version.ts";
+import type { Vector } from "../../protocol/replication-protocol.ts";
 import type { SqliteFile } from "../sqlite-file.ts";
 import { type Change, nextChange } from "../version-vectors.ts";
 

@@ -1,8 +1,8 @@
 /** Detects corrupt rows. A published row ends its details with a CRC-32 of its columns and of the text before it. */
 
 import { crc32 } from "node:zlib";
-import type { VersionRecord, VersionState } from "../../../../dht/peer/replication-protocol.ts";
 import { SYSTEM_BUCKET } from "../../object-version.ts";
+import type { VersionRecord, VersionState } from "../../protocol/replication-protocol.ts";
 import { ABORTED, type CheckedColumns, type NewVersion, type StoredDetails } from "./stored-row.ts";
 
 /** `,"sum":"` and eight hexadecimal digits and `"}`. */

@@ -6,8 +6,6 @@
  * newer releases, and because every download and every listed key pays for decoding.
  */
 
-import type { MetadataAnswer } from "../../../../dht/peer/metadata-protocol.ts";
-import type { VersionRecord, VersionState } from "../../../../dht/peer/replication-protocol.ts";
 import type {
   Ending,
   MetadataRow,
@@ -19,6 +17,8 @@ import type {
   Publication,
   Version,
 } from "../../object-version.ts";
+import type { MetadataAnswer } from "../../protocol/metadata-protocol.ts";
+import type { VersionRecord, VersionState } from "../../protocol/replication-protocol.ts";
 import { type Ordered, timeOfId } from "../order.ts";
 import { parseDetails } from "./checksum.ts";
 import {

@@ -1,7 +1,7 @@
 /** A row as the table `versions` stores it. All names and numbers here are part of the stored and the wire format. */
 
-import type { VersionRecord, VersionState } from "../../../../dht/peer/replication-protocol.ts";
 import type { AttributeTimes, ObjectDetails } from "../../object-version.ts";
+import type { VersionRecord, VersionState } from "../../protocol/replication-protocol.ts";
 
 export const OPEN = 0;
 export const LIVE = 1;

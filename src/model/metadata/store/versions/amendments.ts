@@ -1,6 +1,6 @@
 /** Conditional writes to an existing version: permanent deletion, retention and legal hold. */
 
-import type { VersionChange } from "../../../../dht/peer/replication-protocol.ts";
+import type { VersionChange } from "../../protocol/replication-protocol.ts";
 import { isStray } from "../bucket-deletions.ts";
 import { isIntact } from "../format/checksum.ts";
 import { decodeDetails, decodeHistory, newVersionOf } from "../format/codec.ts";

@@ -3,9 +3,9 @@
  * time. So they cause no notifications, and whatever has a stamp or a time was done in cask.
  */
 
-import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
-import type { Vector } from "../../../../dht/peer/replication-protocol.ts";
 import { type Lock, lockOf, type ObjectAttributes, type Version } from "../../object-version.ts";
+import type { ObjectLocation } from "../../protocol/metadata-protocol.ts";
+import type { Vector } from "../../protocol/replication-protocol.ts";
 import { publishOrdered } from "../changes.ts";
 import { countEvents } from "../events/pages.ts";
 import { hasPurgedEvents } from "../events/purged-events.ts";

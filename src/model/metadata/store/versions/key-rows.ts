@@ -1,6 +1,6 @@
 /** Reads the history of one object key, which may have millions of rows. */
 
-import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
+import type { ObjectLocation } from "../../protocol/metadata-protocol.ts";
 import { COUNTED, HAS_ENDED } from "../format/predicates.ts";
 import { GONE, LIVE, NONCURRENT, type RankedRow } from "../format/stored-row.ts";
 import { STEP_CHARS } from "../lists.ts";

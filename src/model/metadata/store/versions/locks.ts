@@ -1,6 +1,7 @@
 /** Decides whether a version may be destroyed, and whether its lock may change. */
-import type { VersionChange } from "../../../../dht/peer/replication-protocol.ts";
+
 import type { Lock } from "../../object-version.ts";
+import type { VersionChange } from "../../protocol/replication-protocol.ts";
 
 /** Returns why a lock forbids a change, or null. `nowMs`: a time that most clocks have certainly reached. */
 export function refusalByLock({ retention, legalHold }: Lock, change: VersionChange, nowMs: number): string | null {

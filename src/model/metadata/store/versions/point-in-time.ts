@@ -1,7 +1,7 @@
 /** Finds the versions that were current at an earlier time. */
 
-import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
 import { etagOf, isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
+import type { ObjectLocation } from "../../protocol/metadata-protocol.ts";
 import { lastPublishedMs } from "../changes.ts";
 import { DIFFERENCE_MAX_MS } from "../cluster-clock.ts";
 import { IS_MARKER, MODIFIED, PUBLISHED_MS } from "../format/predicates.ts";

@@ -2,10 +2,10 @@
 
 import * as v from "valibot";
 import { formatPlace, isPrefix, type ObjectPlace, placesAround } from "../../../../core/place.ts";
-import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
 import { collection } from "../../collection.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS, uploadOf } from "../../internal-objects.ts";
 import { isInternal, SYSTEM_BUCKET } from "../../object-version.ts";
+import type { ObjectLocation } from "../../protocol/metadata-protocol.ts";
 import { remove } from "../changes.ts";
 import { IS_NOT_MARKER, IS_OBJECT } from "../format/predicates.ts";
 import { GONE, LIVE, NONCURRENT, OPEN, type VersionRow } from "../format/stored-row.ts";

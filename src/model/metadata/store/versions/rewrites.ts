@@ -4,10 +4,10 @@
  */
 import { hash } from "node:crypto";
 import { DAY_MS } from "../../../../core/limits.ts";
-import { isRewritten } from "../../../../dht/peer/encryption-protocol.ts";
-import type { VersionRecord } from "../../../../dht/peer/replication-protocol.ts";
 import { FORMER_CONTENTS, NEW_CONTENTS } from "../../internal-objects.ts";
 import type { ObjectPart } from "../../object-version.ts";
+import { isRewritten } from "../../protocol/encryption-protocol.ts";
+import type { VersionRecord } from "../../protocol/replication-protocol.ts";
 import { columnsOf, isIntact } from "../format/checksum.ts";
 import { decodeDetails, decodeHistory, detailsOf } from "../format/codec.ts";
 import { type Content, publishedDetails, withContent } from "../format/details-updates.ts";

@@ -1,8 +1,8 @@
 /** Lists object versions. */
 
-import type { ObjectLocation } from "../../../../dht/peer/metadata-protocol.ts";
 import { rowIdOf } from "../../foreign-ids.ts";
 import { isDeleteMarker, type ObjectVersion, type Version } from "../../object-version.ts";
+import type { ObjectLocation } from "../../protocol/metadata-protocol.ts";
 import { decodeVersion, isMarkerRow } from "../format/codec.ts";
 import { IS_MARKER, IS_NULL_VERSION, IS_OBJECT } from "../format/predicates.ts";
 import { GONE, LIVE, NONCURRENT, type VersionRow } from "../format/stored-row.ts";

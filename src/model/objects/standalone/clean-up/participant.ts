@@ -24,9 +24,6 @@ const WAITING_BATCHES_MAX_COUNT = 8;
 /** How long repair leaves deleted blobs alone if their run does not take its next step. */
 const NEXT_STEP_WAIT_MS = 30_000;
 
-/** How earlier releases answer these steps: 0.11 has others, and 0.10 lacks the route, without or with access keys. */
-const UNKNOWN_STEP_CODES = ["BAD_REQUEST", "NO_ROUTE", "UNAUTHORIZED"];
-
 export interface ParticipantOptions extends Uses<"metastore" | "view" | "clock" | "log"> {
   readonly localPeer: LocalPeer;
   readonly fates: Pick<BlobFates, "tombstoneOf">;
@@ -152,7 +149,8 @@ export async function askMember(
   try {
     return (await peer.cleanUp?.(request, signal)) ?? null;
   } catch (error) {
-    if (error instanceof PeerRefusal && UNKNOWN_STEP_CODES.includes(error.peerCode)) return null;
+    // A node of 0.11 knows other steps.
+    if (error instanceof PeerRefusal && error.peerCode === "BAD_REQUEST") return null;
     throw error;
   }
 }
