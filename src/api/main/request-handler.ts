@@ -112,7 +112,11 @@ function handle(port: MainPort, req: IncomingMessage, res: ServerResponse, doubt
   if (!authorize(contexts, { req, res, found, route, fail }, doubt)) return;
 
   if (found && needOf(found, req) === undefined) answerOtherMethod(found, req, res, fail);
-  else if (handler) noteWork(req, handler(req, res).catch(fail));
+  else if (handler)
+    noteWork(
+      req,
+      handler(req, res).catch((error: unknown) => sendRefusal(context, res, error)),
+    );
   else if (route === "files") noteWork(req, answerObjects(context, req, res).catch(fail));
   else if (route === "cache") noteWork(req, answerCache(context, req, res).catch(fail));
   else port.app(req, res);

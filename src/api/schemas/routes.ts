@@ -30,7 +30,8 @@ type Row = Pick<Route, "at" | "methods"> & Partial<Route>;
  * counts. Tests compare docs/http.md with this table.
  */
 const TABLE = {
-  root: { at: ["/"], methods: { GET: "inspect", POST: "write" }, path: /^\/$/ },
+  // Clients add a slash to a base URL that ends with one.
+  root: { at: ["/"], methods: { GET: "inspect", POST: "write" }, path: /^\/\/?$/ },
   copies: { at: ["/file/<key>/copies/"], methods: { GET: "inspect" } },
   file: { at: ["/file/<key>/"], methods: { GET: "read", PUT: "write", DELETE: "operate" } },
   share: { at: ["/share/<key>/"], methods: { GET: "read" } },

@@ -1,5 +1,5 @@
 import { type Clock, withGrace } from "../../core/async/clock.ts";
-import { type CaskError, type ErrorCode, hasCode, messageOf, withAddress } from "../../core/errors.ts";
+import { CaskError, type ErrorCode, hasCode, messageOf, withAddress } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import { BATCHED_BLOB_MAX_BYTES, PEER_SYNC_MIN_BYTES_PER_MS } from "../../core/limits.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
@@ -63,6 +63,8 @@ export interface ReplicationServices {
   readonly inTransit?: InTransit | undefined;
   /** Called if an upload has succeeded, and its last transfer ends with fewer replicas than wanted. */
   readonly onUnderReplicated: (key: Key, replicas: number) => void;
+  /** Hashes this node's replica, and moves it to quarantine if it is wrong. Resolves with false unless it is right. */
+  readonly verifyOwn: (key: Key) => Promise<boolean>;
   /** Called if an upload collides, gets too few replicas or is aborted, before its client is told. Never rejects. */
   readonly onFailed: (failed: FailedUpload) => Promise<void>;
 }
@@ -85,7 +87,8 @@ export interface ReplicateOptions extends PaceHints {
  * Their transfers go on in the background.
  *
  * Replicas are counted by volume. Each receiver hashes its replica. Rejects with KEY_COLLISION if a node holds other
- * bytes under the key, and with DELETED if the blob was deleted. Other failures are in the result.
+ * bytes under the key, with DELETED if the blob was deleted, and with STORAGE_FAILED if this node's replica turns out
+ * not to match its key. Other failures are in the result.
  */
 export function replicate(options: ReplicateOptions, services: ReplicationServices): Promise<Replicated> {
   return new Copying(options, services).run();
@@ -156,7 +159,8 @@ class Copying {
       this.cancelExtraWait();
       signal?.removeEventListener("abort", onAbort);
       this.hasAnswered = true;
-      await this.finish(() => {
+      await this.finish(async () => {
+        if (this.isKeyInDoubt) await this.resolveDoubt();
         endTransit?.();
         const isShort = this.hasSucceeded && this.copies.size < this.wanted;
         if (isShort) this.services.onUnderReplicated(upload.key, this.copies.size);
@@ -166,6 +170,22 @@ class Copying {
     signal?.throwIfAborted();
     if (this.refusal) throw this.refusal;
     return this.result();
+  }
+
+  /**
+   * Whether a receiver has computed another key, and none has confirmed this one. Usually the bytes were damaged on
+   * their way. But if this node has hashed them wrongly, its own replica matches its fingerprints, and would be served.
+   */
+  private get isKeyInDoubt(): boolean {
+    const isOnlyHere = this.holders.length === 1 && this.holders[0]?.uuid === this.options.view.self;
+    return isOnlyHere && this.failures.some(({ error }) => hasCode(error, "KEY_MISMATCH"));
+  }
+
+  private async resolveDoubt(): Promise<void> {
+    const { key } = this.options.upload;
+    if (await this.services.verifyOwn(key)) return;
+    const advice = "repeat it, and check this node's memory and disk";
+    this.refusal ??= new CaskError("STORAGE_FAILED", `the upload no longer matches ${key}: ${advice}`);
   }
 
   private reportFailure(): Promise<void> {
@@ -179,11 +199,12 @@ class Copying {
   }
 
   /** Lets the remaining transfers go on in the background, or else aborts them. Calls `onEnd` after the last one. */
-  private async finish(onEnd: () => void): Promise<void> {
+  private async finish(onEnd: () => Promise<void>): Promise<void> {
     if (this.running.size === 0) return onEnd();
     const { upload, view } = this.options;
     const ended = Promise.all(this.running.keys()).then(onEnd);
-    const areWanted = this.hasSucceeded && this.copies.size < this.wanted && !this.controller.signal.aborted;
+    const isCertain = this.hasSucceeded && !this.isKeyInDoubt;
+    const areWanted = isCertain && this.copies.size < this.wanted && !this.controller.signal.aborted;
     if (areWanted && this.services.lateUploads?.tryAdd(upload.stage.sizeBytes, ended)) {
       upload.inUseUntil = ended;
       // This node's own replica is never left behind, so that a slow disk holds back its clients.

@@ -1,5 +1,6 @@
 import { Worker } from "../../core/async/worker.ts";
 import type { Key } from "../../core/key.ts";
+import type { Logger } from "../../core/log.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { Get } from "../blobs/get.ts";
 import { LateUploads } from "../blobs/late-uploads.ts";
@@ -14,6 +15,8 @@ import { SlowPeers } from "../cluster/slow-peers.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { type BlobFates, mayBeEndangered } from "../replica/blob-fates.ts";
 import { endsWithFooter } from "../replica/footer.ts";
+import type { LocalPeer } from "../replica/local-peer.ts";
+import { verify } from "../replica/verify.ts";
 import { VouchServer } from "../replica/vouch-server.ts";
 import { BlobCache } from "../storage/blob-cache.ts";
 import { StateFile } from "../storage/fs/state-file.ts";
@@ -79,6 +82,7 @@ export async function buildBlobs(
   const twinsWorker = new Worker({ name: "twins", intervalMs: TWINS_LOOK_EVERY_MS, step, clock, random, log });
   const put = new Put({
     ...replication,
+    verifyOwn: (key) => verifyOwn(localPeer, key, log),
     onFailed: (failed) => twins.noteFailure(failed),
     onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,
@@ -105,6 +109,16 @@ export async function buildBlobs(
     twins,
     twinsWorker,
   };
+}
+
+async function verifyOwn(localPeer: LocalPeer, key: Key, log: Logger): Promise<boolean> {
+  try {
+    const body = await localPeer.getForScrub(key);
+    return body !== null && (await verify(body, key));
+  } catch (error) {
+    log.warn({ key, err: error }, "the replica of an upload could not be checked, and is left to the scrub");
+    return false;
+  }
 }
 
 /** A download from the cache looks for no mark or tombstone, so a blob that may have one must stay out of it. */

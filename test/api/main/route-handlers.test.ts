@@ -35,3 +35,8 @@ test.each(declared.filter(({ need }) => need === "node"))(
     await expect(handler?.(stub({ headers: {} }), stub({}))).rejects.toMatchObject({ code: "FORBIDDEN" });
   },
 );
+
+test("a base URL that ends with a slash still takes uploads", () => {
+  const route = routeAt("//");
+  expect(route && handlerFor(handlers, route, stub({ method: "POST", url: "//" }))).toBe(handlers["POST /"]);
+});

@@ -31,6 +31,7 @@ function setUp({ count = 3, writeQuorum = 2 } = {}) {
     lateUploads: new LateUploads(BACKLOG_BYTES),
     inTransit: new InTransit(),
     onFailed: jest.fn(),
+    verifyOwn: jest.fn(),
     onUnderReplicated: jest.fn(),
   };
   let uploadCount = 0;

@@ -1,4 +1,5 @@
 import { getEventListeners } from "node:events";
+import { CaskError } from "../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { replicate } from "../../../src/dht/blobs/replicate.ts";
 import type { FailedUpload } from "../../../src/dht/blobs/twins.ts";
@@ -343,5 +344,38 @@ describe("an upload that needs two zones", () => {
     jest.spyOn(peers[3] as FakePeer, "put").mockRejectedValue(new Error("down"));
     expect(await run()).toMatchObject({ success: false, failures: [expect.stringContaining("down")] });
     expect(await (await inZones("aaa")).run()).toMatchObject({ success: true });
+  });
+});
+
+describe("if a receiver computes another key", () => {
+  async function uploadWith({ quorum = 1, isOwnRight = false, refusing = ["n1", "n2"], hanging = "" }) {
+    const { peers, clock, upload, view } = await setUp(3);
+    for (const peer of peers) {
+      if (peer.uuid === hanging) peer.onPut = "hanging";
+      if (refusing.includes(peer.uuid)) jest.spyOn(peer, "put").mockRejectedValue(new CaskError("KEY_MISMATCH", ""));
+    }
+    const verifyOwn = jest.fn(async () => isOwnRight);
+    const outcome = replicate({ upload, view, clock, quorum }, { ...IDLE.put, verifyOwn }).then(
+      ({ success }) => success,
+      ({ code }) => code,
+    );
+    await clock.advance(10_000);
+    return { outcome: await outcome, checkCount: verifyOwn.mock.calls.length };
+  }
+
+  test.each([1, 2])("a wrong replica of the sender fails an upload with a quorum of %i", async (quorum) => {
+    expect(await uploadWith({ quorum })).toEqual({ outcome: "STORAGE_FAILED", checkCount: 1 });
+  });
+
+  test("the sender does not answer on the hope that a late receiver confirms the key", async () => {
+    expect(await uploadWith({ refusing: ["n1"], hanging: "n2" })).toEqual({ outcome: "STORAGE_FAILED", checkCount: 1 });
+  });
+
+  test("a right replica of the sender counts", async () => {
+    expect(await uploadWith({ isOwnRight: true })).toEqual({ outcome: true, checkCount: 1 });
+  });
+
+  test("the sender hashes nothing again once another receiver has confirmed the key", async () => {
+    expect(await uploadWith({ refusing: ["n1"] })).toEqual({ outcome: true, checkCount: 0 });
   });
 });

@@ -125,7 +125,7 @@ test("members.json records that the members have data", async () => {
   expect(await new KnownMembers(folder).load()).toEqual(known);
 });
 
-test.each(["url", "gossipAddress"] as const)("a node of version 0.9 that joins by %s counts as down", async (by) => {
+test.each(["url", "gossipAddress"] as const)("a node of version 0.10 that joins by %s counts as down", async (by) => {
   network = new ClusterNetwork();
   const current = await network.node({ uuid: "current", seeds: [] });
   network.version = "0.10.0";
@@ -134,7 +134,7 @@ test.each(["url", "gossipAddress"] as const)("a node of version 0.9 that joins b
   expect(current.cluster.view().node("old")).toMatchObject({ version: "0.10.0", live: false, writeable: false });
 });
 
-test.each([true, false])("a node with data counts a later node of 0.9 only if it is a seed: %s", async (isSeed) => {
+test.each([true, false])("a node with data counts a later node of 0.10 only if it is a seed: %s", async (isSeed) => {
   const { p0 } = await twoClusters();
   const old = nodeInfoOf("old", { version: "0.10.0" });
   const own = { ...p0.cluster.nodeInfo(), seeds: isSeed ? [old.base_url] : [] };
@@ -144,7 +144,7 @@ test.each([true, false])("a node with data counts a later node of 0.9 only if it
   expect(p0.cluster.member("old")?.state).toBe(isSeed ? "dead" : undefined);
 });
 
-test.each(["url", "gossipAddress"] as const)("a node that finds only version 0.9 by %s does not join", async (by) => {
+test.each(["url", "gossipAddress"] as const)("a node that finds only version 0.10 by %s does not join", async (by) => {
   network = new ClusterNetwork();
   network.version = "0.10.0";
   const old = await network.node({ uuid: "old", seeds: [] });

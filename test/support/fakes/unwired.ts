@@ -32,6 +32,7 @@ export const IDLE = {
     fates: NO_FATES,
     onStored: () => undefined,
     onUnderReplicated: () => undefined,
+    verifyOwn: async () => true,
     onFailed: async () => undefined,
   },
   heartbeat: { onClusterId: () => undefined },

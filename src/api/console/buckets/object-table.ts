@@ -26,7 +26,6 @@ export interface TableEntry {
 interface ListedObject extends Pick<ObjectVersion, "sizeBytes">, Pick<ObjectDetails, "type" | "acl"> {
   /** When the object was last changed. For a deleted object, that is its deletion. */
   readonly modifiedMs: number;
-  /** Lets a deletion spare an object that has been replaced since the page was loaded. */
   /** Lets the page delete and restore exactly this version. */
   readonly versionId?: string;
 }
