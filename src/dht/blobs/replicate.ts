@@ -160,9 +160,10 @@ class Copying {
       signal?.removeEventListener("abort", onAbort);
       this.hasAnswered = true;
       await this.finish(async () => {
+        // Before the doubt is resolved, because the client may have its answer already.
+        const isShort = this.hasSucceeded && this.copies.size < this.wanted;
         if (this.isKeyInDoubt) await this.resolveDoubt();
         endTransit?.();
-        const isShort = this.hasSucceeded && this.copies.size < this.wanted;
         if (isShort) this.services.onUnderReplicated(upload.key, this.copies.size);
       });
     }

@@ -82,7 +82,8 @@ export async function buildBlobs(
   const twinsWorker = new Worker({ name: "twins", intervalMs: TWINS_LOOK_EVERY_MS, step, clock, random, log });
   const put = new Put({
     ...replication,
-    verifyOwn: (key) => verifyOwn(localPeer, key, log),
+    // The cache may have got the upload before the last receiver answered.
+    verifyOwn: (key) => verifyOwn(localPeer, key, log).finally(() => cache.delete(key)),
     onFailed: (failed) => twins.noteFailure(failed),
     onStored: (replicated) => gaps.noteUpload(replicated, view()),
     view,

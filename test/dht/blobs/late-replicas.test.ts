@@ -1,3 +1,4 @@
+import { CaskError } from "../../../src/core/errors.ts";
 import { LateUploads } from "../../../src/dht/blobs/late-uploads.ts";
 import { replicate } from "../../../src/dht/blobs/replicate.ts";
 import { SlowPeers } from "../../../src/dht/cluster/slow-peers.ts";
@@ -78,6 +79,23 @@ test("a late replica is sent once, from a stage that outlives the answer", async
   expect([`${third.blobs.get(upload.key)}`, inTransit.has(upload.key)]).toEqual(["blob 0", false]);
   expect(upload.abort).toHaveBeenCalledTimes(1);
   expect(onUnderReplicated).not.toHaveBeenCalled();
+});
+
+test("an acknowledged single replica is checked and left to repair if late receivers compute another key", async () => {
+  const { clock, peers, begin, verifyOwn, onUnderReplicated } = setUp({ writeQuorum: 1 });
+  for (const peer of peers.slice(1)) {
+    jest.spyOn(peer, "put").mockImplementation(async () => {
+      await clock.sleep(5_000);
+      throw new CaskError("KEY_MISMATCH", "another key");
+    });
+  }
+  verifyOwn.mockResolvedValue(false); // it may just have been unreadable
+  const upload = await begin();
+  await clock.advance(1_000);
+  expect(upload.copies).toBe(1);
+  await clock.advance(4_000);
+  expect(verifyOwn.mock.calls).toEqual([[upload.key]]);
+  expect(onUnderReplicated.mock.calls).toEqual([[upload.key, 1]]);
 });
 
 test("a late replica that fails is left to repair", async () => {
