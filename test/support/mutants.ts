@@ -356,8 +356,12 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "segment deleted too early",
     what: "compaction deletes a segment before its replicas are moved",
-    options: ["--fault", "dieSoon"],
     edits: [
+      {
+        file: "src/dht/storage/segments/compaction.ts",
+        from: "    await moveBlobs(blobs);",
+        to: "    await segments.drop(segment); await moveBlobs(blobs);",
+      },
       {
         file: "src/dht/storage/segments/compaction.ts",
         from: "    const corrupt = await this.move(",
