@@ -276,6 +276,21 @@ describe("a blob that was not found", () => {
     await expect(get.open(KEY)).rejects.toMatchObject({ code: "DONT_KNOW" });
   });
 
+  test.each([
+    ["is absent without one member once a clean-up has confirmed its deletion", {}, "NOT_FOUND"],
+    [
+      "needs every member while a download may have saved one replica from a clean-up",
+      { isPartial: true },
+      "DONT_KNOW",
+    ],
+  ] as const)("%s", async (_name, progress, code) => {
+    const { peers, get } = setUp(3);
+    const tombstone = { run: 1, memberCount: 3, ...progress };
+    jest.spyOn(peers[1], "has").mockResolvedValue([{ state: "absent", tombstone }]);
+    peers[2].onHas = "failing";
+    await expect(get.open(KEY)).rejects.toMatchObject({ code });
+  });
+
   test("is reported within 2 s, even if members do not respond", async () => {
     const { peers, clock, get } = setUp(3, { replication: 2 });
     peers[1].onGet = "hanging";

@@ -132,6 +132,18 @@ describe("the deletion of a bucket", () => {
     await finish(b.put("next"));
   });
 
+  test.each([
+    ["refuses an upload that began later, but had not heard of it", () => "", false],
+    ["lets an upload through that has heard of it", (node: ObjectNode) => node.objects.uploads.followed("docs"), true],
+  ])("%s", async (_name, follows, isPublished) => {
+    const { a, b, finish } = await openBucket();
+    await finish(a.objects.bucketRequests.remove("docs"));
+    const upload = { id: b.metastore.newId(), object: OBJECT, follows: follows(b) };
+    const { row } = await finish(b.objects.uploads.store(upload, bodyOf("late")));
+    await finish(b.metastore.write("publish", row.id));
+    expect(b.current()?.id === row.id).toBe(isPublished);
+  });
+
   test("that a crash has interrupted blocks uploads only for a while", async () => {
     const { a, clock, finish } = await openBucket();
     await finish(a.metastore.records.put(FENCES, `docs/${a.metastore.newId()}`, {}));

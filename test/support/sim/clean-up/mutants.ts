@@ -54,7 +54,7 @@ export const CLEAN_UP_MUTANTS = [
   {
     name: "partly-deleted-blob-gets-404",
     what: "a search assumes the usual number of replicas, although a download has saved only one",
-    hunter: "clean-up",
+    test: "test/dht/blobs/get.test.ts",
     edits: [{ file: "src/dht/blobs/search.ts", from: "status.tombstone?.isPartial", to: "!status" }],
   },
   {

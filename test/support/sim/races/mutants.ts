@@ -45,8 +45,7 @@ export const RACE_MUTANTS = [
   {
     name: "upload-misses-deletion",
     what: "an upload that begins after a bucket's deletion, but before its node has heard of that, succeeds too",
-    hunter: "races",
-    options: ["--pair", "DeleteBucket+PutObject", "--state", "empty/deny", "--crashes", "no", "--races", "30"],
+    test: "test/model/objects/overlapping-requests.test.ts",
     edits: [
       { file: "src/model/metadata/store/bucket-fence.ts", from: " || hasMissedDeletion(deletions, upload)", to: "" },
     ],
