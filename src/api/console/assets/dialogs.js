@@ -70,7 +70,11 @@ const CONTENT = `<form method="dialog" class="line"><h2></h2><button>Close</butt
 <div class="line"><label>Link <input readonly></label><button class="primary">Copy</button></div>
 <p role="status"></p>`;
 
-/** Shows a link with which people can read an object without an access key. @param {import("./list.js").Entry} file */
+/**
+ * Shows a link with which people can read an object without an access key.
+ *
+ * @param {{ bucket: string, name: string }} file
+ */
 export function share({ bucket, name }) {
   const dialog = Object.assign(document.createElement("dialog"), { className: "share", innerHTML: CONTENT });
   const title = /** @type {HTMLElement} */ (dialog.querySelector("h2"));
@@ -121,7 +125,7 @@ const NEW_FOLDER = `<form method="dialog" class="line"><h2>New folder</h2><butto
 /**
  * As for S3 clients, a folder is an empty object whose key ends with a slash.
  *
- * @param {import("./list.js").Entry} parent
+ * @param {{ bucket: string, name: string }} parent
  */
 export function newFolder({ bucket, name: parent }) {
   const dialog = Object.assign(document.createElement("dialog"), {
