@@ -8,7 +8,7 @@ import { SeedPool } from "../support/sim/seed-pool.ts";
 
 /**
  * `npm run sim [-- --seeds 10000] [--from 1] [--processes 2] [--only names|blobs] [--fault NAME] [--seed N]`: simulates
- * clusters of three to five nodes with blobs or named files under many faults, one for each seed, with the production
+ * clusters of three to five nodes with blobs or objects under many faults, one for each seed, with the production
  * code. Uses one process per core by default. With `--fault`, half of the faults in a seed for blobs are of that kind.
  * `--seed N` runs one seed and prints its history.
  */
