@@ -22,7 +22,9 @@ test("each route and operation that can have a body has a flood", () => {
   expect(new Set(floodsOfTables().map(({ name }) => name))).toEqual(new Set(wanted));
 });
 
-(whyNoMachines() ? describe.skip : describe)("a server with 256 MiB", () => {
+const describeWithMachines = whyNoMachines() ? describe.skip : describe;
+
+describeWithMachines("a server with 256 MiB", () => {
   let server: SmallServer;
 
   beforeEach(() => {
@@ -46,20 +48,39 @@ test("each route and operation that can have a body has a flood", () => {
     },
     TIMEOUT_MS,
   );
+});
+
+// Each step keeps a core busy for ten to twenty seconds, so each has a time limit of its own.
+describeWithMachines("a server with 256 MiB, and more lifecycle rules than fit into them", () => {
+  let server: SmallServer;
+
+  beforeAll(async () => {
+    server = new SmallServer();
+    await server.start();
+    for (let i = 0; i < 100; i++) {
+      await server.demand(s3(`PUT /ruled${i}`));
+      await server.demand(s3(`PUT /ruled${i}?lifecycle`, { body: LONG_RULES }));
+    }
+  }, TIMEOUT_MS);
+
+  afterAll(() => server.remove());
 
   test(
-    "starts with more lifecycle rules than fit into its memory, and goes through all of them",
+    "starts again, and takes an object in each bucket",
     async () => {
-      for (let i = 0; i < 100; i++) {
-        await server.demand(s3(`PUT /ruled${i}`));
-        await server.demand(s3(`PUT /ruled${i}?lifecycle`, { body: LONG_RULES }));
-      }
       await server.machine.stop();
       await server.start();
       for (let i = 0; i < 100; i++) {
         await server.demand(s3(`PUT /ruled${i}/object`));
         expect(server.allocatedBytes()).toBeLessThan(ALLOCATED_MAX_BYTES);
       }
+    },
+    TIMEOUT_MS,
+  );
+
+  test(
+    "goes through all rules for its lists of buckets, and for a backup",
+    async () => {
       expect((await server.demand(s3("GET /"))).match(/<Bucket>/g)).toHaveLength(100);
       await server.demand(page("GET /files/"));
       expect((await server.demand(http("GET /backup/?position"))).match(/"rules"/g)).toHaveLength(100);
