@@ -53,6 +53,8 @@ export interface AccessOptions {
   readonly browsers: Pick<BrowserCheck, "check" | "mayBeRebound">;
   readonly secrets: Pick<SecretCheck, "acceptsOperator">;
   readonly sessions: Pick<AdminSessions, "accepts">;
+  /** The audit log names the action of each request, even if all are allowed. */
+  readonly isAudited: boolean;
   /** Why this node must not serve clients, or null. */
   readonly closedBecause: () => string | null;
 }
@@ -162,10 +164,9 @@ export class Access {
     // Routes for nodes and operators check the cluster secret themselves.
     if (need === "operate" && !this.keyFor(req) && !req.headers[HEADER.secret]) this.assertUnknown(req);
     if (need === "nothing" || need === "node" || need === "operate") return;
-    this.admitWithCreation(
-      req,
-      questionOf(req, route, need, () => this.cacheBucketOf(req)),
-    );
+    const cacheBucket = () => this.cacheBucketOf(req);
+    if (this.isOpen && !this.options.isAudited) this.assertServing();
+    else this.admitWithCreation(req, questionOf(req, route, need, cacheBucket));
   }
 
   /** Like `admit`, with the credentials in the headers. Also throws CROSS_ORIGIN. */
@@ -186,8 +187,7 @@ export class Access {
 
   /** Authorizes every client request, on every port. Throws CLOSED, DONT_KNOW, UNAUTHORIZED or FORBIDDEN. */
   admit(req: Head, caller: Caller, asked: Asked): void {
-    const { closedBecause } = this;
-    if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
+    this.assertServing();
     const { isAllowed, statement } = this.decide(caller, asked);
     if (statement?.isUnknown) throw damagedPolicy();
     // Unknown credentials count as anonymous, but these may belong to an unreadable access key with a Deny.
@@ -205,6 +205,11 @@ export class Access {
     if (!caller.key || caller.key.name === ANONYMOUS) this.refuseRebinding(req, caller, asked);
     if (asked.file || this.knowsBucket(asked.bucket) || this.may(caller, { ...asked, without: "bucket" })) return;
     throw new CaskError("DONT_KNOW", "this node does not know yet whether the bucket is public");
+  }
+
+  private assertServing(): void {
+    const { closedBecause } = this;
+    if (closedBecause !== null) throw new CaskError("CLOSED", closedBecause);
   }
 
   /**

@@ -51,6 +51,7 @@ export function buildAccess(parts: NodeParts, onKeyRevoked: () => void) {
     browsers,
     secrets,
     sessions,
+    isAudited: Boolean(config.CASK_AUDIT_LOG),
     closedBecause,
   });
   return {

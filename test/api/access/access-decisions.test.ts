@@ -36,6 +36,7 @@ function accessWith(keys: string, stored = {}) {
     browsers: { check: () => undefined, mayBeRebound: () => false },
     secrets: { acceptsOperator: (secret) => secret === "of the cluster" },
     sessions: { accepts: () => false },
+    isAudited: false,
     closedBecause: () => null,
   });
 }
