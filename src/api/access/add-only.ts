@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { chunksOf, closeOpened, copiesOf } from "../../dht/replica/opened.ts";
+import { chunksOf, closing, copiesOf } from "../../dht/replica/opened.ts";
 import type { BodyDigests } from "../../dht/replica/staged-upload.ts";
 import type { Cipher } from "../../model/encryption/cipher.ts";
 import { hasCustomerKey } from "../../model/encryption/hashes.ts";
@@ -204,12 +204,10 @@ async function sha256Of(
 ): Promise<string> {
   const hash = createHash("sha256");
   for (const piece of pieces) {
-    const opened = await context.objects.content(piece, hasCustomerKey(piece) ? customerKey : undefined).open(signal);
-    try {
-      for await (const chunk of copiesOf(chunksOf(opened))) hash.update(chunk);
-    } finally {
-      closeOpened(opened);
-    }
+    using opened = closing(
+      await context.objects.content(piece, hasCustomerKey(piece) ? customerKey : undefined).open(signal),
+    );
+    for await (const chunk of copiesOf(chunksOf(opened))) hash.update(chunk);
   }
   return hash.digest("hex");
 }

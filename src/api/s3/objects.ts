@@ -3,7 +3,7 @@ import { etagOf, type ObjectVersion } from "../../model/metadata/object-version.
 import type { Expected } from "../../model/objects/conditional-writes.ts";
 import type { NewObject } from "../../model/objects/new-object.ts";
 import { putAs, type Uploader } from "../access/add-only.ts";
-import { closeSignal } from "../http/transfer/serve-content.ts";
+import { closeSignal } from "../http/transfer/responses.ts";
 import { expectedBy } from "../serving/write-conditions.ts";
 import { aclIn } from "./attributes/acl.ts";
 import { confirmEncryption, encryptionIn, kmsHeadersIn, unlocked } from "./attributes/encryption.ts";

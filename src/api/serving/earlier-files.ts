@@ -9,7 +9,7 @@ import { restorable } from "../access/copies.ts";
 import { isAdministrator } from "../access/history-access.ts";
 import { NEVER_PUBLIC } from "../access/route-questions.ts";
 import { parseDate } from "../http/transfer/dates.ts";
-import { closeSignal } from "../http/transfer/serve-content.ts";
+import { closeSignal } from "../http/transfer/responses.ts";
 import { AS_OF } from "../schemas/files.ts";
 import type { ObjectApiContext, ObjectExchange } from "./context.ts";
 import { expectedBy } from "./write-conditions.ts";

@@ -74,7 +74,7 @@ export class SystemClock implements Clock {
  * pauses. Must be stopped, because long-lived parents would collect listeners. They would also
  * collect signals of `AbortSignal.any`, which can't be stopped.
  */
-export class IdleTimeout {
+export class IdleTimeout implements Disposable {
   private readonly controller = new AbortController();
   private cancel: (() => void) | undefined;
   private stopped = false;
@@ -121,5 +121,9 @@ export class IdleTimeout {
     this.stopped = true;
     this.pause();
     this.detach();
+  }
+
+  [Symbol.dispose](): void {
+    this.stop();
   }
 }

@@ -48,10 +48,6 @@ export class OwnSample {
 
   constructor(options: OwnSampleOptions) {
     this.options = options;
-    options.backend.watch((key, sizeBytes) => {
-      if (sizeBytes === null) this.replicas?.sizes.delete(key);
-      else this.replicas?.add(key, sizeBytes);
-    });
   }
 
   /** Rejects if the storage can't be listed, or hangs. */
@@ -91,6 +87,7 @@ export class OwnSample {
     const { backend, clock } = this.options;
     const begunMs = clock.nowMs();
     const pacer = new Pacer(clock, this.stopping.signal);
+    if (!this.replicas) backend.watch((key, sizeBytes) => this.noteChange(key, sizeBytes));
     const replicas = new Sample(REPLICAS_MAX_COUNT);
     this.replicas = replicas;
     this.hasListed = false;
@@ -104,6 +101,11 @@ export class OwnSample {
     } finally {
       this.restsUntilMs = clock.nowMs() + Math.min(REST_MAX_MS, REST_FACTOR * (clock.nowMs() - begunMs));
     }
+  }
+
+  private noteChange(key: Key, sizeBytes: number | null): void {
+    if (sizeBytes === null) this.replicas?.sizes.delete(key);
+    else this.replicas?.add(key, sizeBytes);
   }
 
   /** Makes `isObjectData` hold these keys, except for the unreadable ones, and forgets all others. */

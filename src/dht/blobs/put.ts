@@ -41,7 +41,7 @@ export interface PutResult extends Replicated {
 }
 
 export interface PutOptions extends AdmissionOptions, ReplicationServices {
-  readonly backend: Pick<Backend, "stage" | "store">;
+  readonly backend: Pick<Backend, "stage" | "tryPutNew" | "store">;
   readonly cache: Pick<BlobCache, "takes" | "put">;
   readonly maxUploadBytes: number;
   /** Sees each successful upload before its client does. */
@@ -68,15 +68,13 @@ export class Put {
    * have stored a replica.
    */
   async put(upload: Upload, signal?: AbortSignal): Promise<PutResult> {
-    let received: ReceivedBody | undefined;
-    let endTransit: (() => void) | undefined;
     try {
       // A single replica of it can be fetched.
-      received = await this.receive({ ...upload, quorum: 1, isStandalone: true });
+      using received = await this.receive({ ...upload, quorum: 1, isStandalone: true });
       const staged = await received.seal();
       if (staged.hasFooter) throw belongsToFile();
       // A clean-up may mark the replicas after they were stored, so it must see the blob in transit until `noteUse`.
-      endTransit = this.options.inTransit?.begin(staged.key, "upload");
+      using _transit = this.options.inTransit?.begin(staged.key, "upload");
       const result = await this.store(staged, { quorum: upload.quorum, signal });
       if (!result.success) return result;
       const { fates, journal } = this.options;
@@ -86,9 +84,6 @@ export class Put {
     } catch (error) {
       this.noteFailure(error);
       throw error;
-    } finally {
-      endTransit?.();
-      received?.release();
     }
   }
 
@@ -171,7 +166,7 @@ export class Put {
   }
 }
 
-/** Waits for memory before the body is read. The transfer lasts until the body is released. */
+/** Waits for memory before the body is read. The transfer lasts until the body is disposed of. */
 async function asLargeTransfer(
   sizeBytes: number | undefined,
   read: () => Promise<ReceivedBody>,
@@ -184,10 +179,10 @@ async function asLargeTransfer(
     const body = await read();
     isReceiving = false;
     const release = () => {
-      body.release();
+      body[Symbol.dispose]();
       end();
     };
-    return { ...body, release };
+    return { ...body, [Symbol.dispose]: release };
   } catch (error) {
     end();
     throw error;

@@ -141,7 +141,7 @@ class Copying {
 
   async run(): Promise<Replicated> {
     const { signal, upload } = this.options;
-    const endTransit = this.services.inTransit?.begin(upload.key, "upload");
+    const transit = this.services.inTransit?.begin(upload.key, "upload");
     const onAbort = () => this.controller.abort(signal?.reason);
     signal?.addEventListener("abort", onAbort, { once: true });
     try {
@@ -163,7 +163,7 @@ class Copying {
         // Before the doubt is resolved, because the client may have its answer already.
         const isShort = this.hasSucceeded && this.copies.size < this.wanted;
         if (this.isKeyInDoubt) await this.resolveDoubt();
-        endTransit?.();
+        transit?.[Symbol.dispose]();
         if (isShort) this.services.onUnderReplicated(upload.key, this.copies.size);
       });
     }

@@ -35,20 +35,16 @@ export async function askEverybody(
   const gate = new Semaphore("search", SEARCH_CONCURRENCY, MEMBERS_MAX_COUNT + 1);
   const answered = new Map<ViewNode, LookupAnswer>();
   const timeouts = lenient(clock, () => lastSignOfLife(stillNeeded(answered, view)));
-  const timeout = new IdleTimeout(timeouts, SEARCH_TIMEOUT_MS, () => new Error("did not respond in time"), signal);
-  try {
-    const ask = async (node: ViewNode) => {
-      const asking = gate.run(() => askOne(key, node, timeout.signal), timeout.signal);
-      const answer = await asking.catch((error) => unknown(node, error));
-      answered.set(node, answer);
-      return answer;
-    };
-    const answers = await Promise.all(view.nodes.map(ask));
-    signal?.throwIfAborted();
-    return answers;
-  } finally {
-    timeout.stop();
-  }
+  using timeout = new IdleTimeout(timeouts, SEARCH_TIMEOUT_MS, () => new Error("did not respond in time"), signal);
+  const ask = async (node: ViewNode) => {
+    const asking = gate.run(() => askOne(key, node, timeout.signal), timeout.signal);
+    const answer = await asking.catch((error) => unknown(node, error));
+    answered.set(node, answer);
+    return answer;
+  };
+  const answers = await Promise.all(view.nodes.map(ask));
+  signal?.throwIfAborted();
+  return answers;
 }
 
 function stillNeeded(answered: ReadonlyMap<ViewNode, LookupAnswer>, view: ClusterView): ViewNode[] {

@@ -235,14 +235,12 @@ export class Gossip {
     const { clock } = this.options;
     return this.dials.run(async () => {
       const late = () => new CaskError("PEER_SLOW", `${formatEndpoint(to)} did not respond within ${timeoutMs} ms`);
-      const deadline = new IdleTimeout(clock, timeoutMs, late, this.stopping.signal, signal);
+      using deadline = new IdleTimeout(clock, timeoutMs, late, this.stopping.signal, signal);
       try {
         return await this.tryWires(to, message, deadline.signal);
       } catch (error) {
         deadline.signal.throwIfAborted();
         throw asCaskError(error, "PEER_FAILED", formatEndpoint(to));
-      } finally {
-        deadline.stop();
       }
     }, signal);
   }

@@ -93,7 +93,7 @@ export class NodeClient {
   /** The timeout covers the whole exchange, so that slow bytes do not extend it. */
   async post(baseUrl: string, path: string, body: object, signal: AbortSignal | undefined) {
     const late = () => new CaskError("PEER_FAILED", `${baseUrl} did not respond within ${PEER_ASK_TIMEOUT_MS} ms`);
-    const deadline = new IdleTimeout(this.clock, PEER_ASK_TIMEOUT_MS, late, signal);
+    using deadline = new IdleTimeout(this.clock, PEER_ASK_TIMEOUT_MS, late, signal);
     const { origin, pathname, search } = new URL(baseUrl + path);
     const headers = {
       "content-type": "application/json",
@@ -115,8 +115,6 @@ export class NodeClient {
       if (error instanceof Unproven && error.kind === "otherSecret") throw otherSecret(baseUrl);
       if (deadline.signal.aborted && !signal?.aborted) throw late();
       throw new CaskError("PEER_FAILED", `cannot reach ${baseUrl}: ${messageOf(error)}${tlsAdvice(error)}`, error);
-    } finally {
-      deadline.stop();
     }
   }
 

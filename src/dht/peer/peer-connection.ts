@@ -188,12 +188,8 @@ export abstract class PeerConnection {
   private async enter(gate: Semaphore, signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted();
     if (gate.tryEnter()) return;
-    const deadline = new IdleTimeout(this.clock, PEER_QUEUE_TIMEOUT_MS, () => gate.overloaded(), signal);
-    try {
-      await gate.enter(deadline.signal);
-    } finally {
-      deadline.stop();
-    }
+    using deadline = new IdleTimeout(this.clock, PEER_QUEUE_TIMEOUT_MS, () => gate.overloaded(), signal);
+    await gate.enter(deadline.signal);
   }
 
   protected async request(asked: PeerRequest, stall: IdleTimeout): Promise<Answer> {

@@ -79,6 +79,15 @@ export function excusesLoss(fates: BlobFates, key: Key): boolean {
   return FATES[fate].excusesLoss;
 }
 
+/** Like `isLossAccepted`, for a shortcut that can do without an answer. It counts "unknown" as true. */
+export function mayBeAcceptedLoss(fates: Pick<BlobFates, "isLossAccepted">, key: Key): boolean {
+  try {
+    return fates.isLossAccepted(key);
+  } catch (_reportedWithoutTheShortcut) {
+    return true;
+  }
+}
+
 /** Like `isEndangered`, for a shortcut that can do without an answer. It counts "unknown" as true. */
 export function mayBeEndangered(fates: Pick<BlobFates, "isEndangered">, key: Key): boolean {
   try {

@@ -15,10 +15,10 @@ export class InTransit {
     return this.counts.has(key);
   }
 
-  /** The returned function must be called exactly once, when the transfer has ended. */
-  begin(key: Key, purpose: ReplicaPurpose): () => void {
+  /** The result must be disposed of exactly once, when the transfer has ended. */
+  begin(key: Key, purpose: ReplicaPurpose): Disposable {
     this.count(key, purpose, 1);
-    return () => this.count(key, purpose, -1);
+    return { [Symbol.dispose]: () => this.count(key, purpose, -1) };
   }
 
   private count(key: Key, purpose: ReplicaPurpose, change: number): void {

@@ -29,8 +29,8 @@ import {
   type Backend,
   type CommitOutcome,
   DamagedReplica,
+  type FilledStage,
   type Generation,
-  type Stage,
   type Stat,
   type StoredBlob,
 } from "../storage/backend.ts";
@@ -226,7 +226,7 @@ export class LocalPeer implements Peer {
    */
   commitStage(
     key: Key,
-    stage: Pick<Stage, "commit" | "sizeBytes" | "inMemory">,
+    stage: Pick<FilledStage, "commit" | "sizeBytes" | "inMemory">,
     purpose: ReplicaPurpose = "upload",
   ): Promise<CommitOutcome> {
     const { fates } = this.options;
@@ -413,14 +413,10 @@ export class LocalPeer implements Peer {
     writes.begun();
     if (isStage(source)) return writes.durable(this.commitStage(key, source, purpose), source.sizeBytes);
     const late = () => this.late(LOCAL_READ_TIMEOUT_MS);
-    const endTransit = this.inTransit.begin(key, purpose);
-    try {
-      const { stage } = await stageInTime(key, source, { backend, clock, late, whose: `storage of node ${this.uuid}` });
-      const commit = this.commitStage(key, stage, purpose).finally(() => stage.abort());
-      return await writes.durable(commit, source.sizeBytes);
-    } finally {
-      endTransit();
-    }
+    using _transit = this.inTransit.begin(key, purpose);
+    const { stage } = await stageInTime(key, source, { backend, clock, late, whose: `storage of node ${this.uuid}` });
+    const commit = this.commitStage(key, stage, purpose).finally(() => stage.abort());
+    return await writes.durable(commit, source.sizeBytes);
   }
 
   private async open(key: Key): Promise<StoredBlob | null> {

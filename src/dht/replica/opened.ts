@@ -59,6 +59,11 @@ export function closeOpened(result: Opened): void {
   else result.close();
 }
 
+/** For `using`: closes it at the end of the block. */
+export function closing<T extends Opened>(opened: T): T & Disposable {
+  return { ...opened, [Symbol.dispose]: () => closeOpened(opened) };
+}
+
 /**
  * Reads either kind as a stream. The reader releases each chunk, and `opened` must be closed as well. Neither depends
  * on the other, so a chunk stays valid if `opened` is closed first.
@@ -73,17 +78,14 @@ async function* asOneChunk({ bytes }: OpenedWhole): AsyncGenerator<Uint8Array> {
 
 /** Reads everything into a buffer that need not be released. */
 export async function bytesOf(opened: Opened): Promise<Buffer> {
-  try {
-    if (opened.kind === "whole") return Buffer.from(opened.bytes);
-    const writer = BufferWriter.allocate(opened.sizeBytes);
-    for await (const chunk of opened.chunks) {
-      writer.append(chunk);
-      releaseBuffer(chunk);
-    }
-    return writer.seal();
-  } finally {
-    closeOpened(opened);
+  using _opened = closing(opened);
+  if (opened.kind === "whole") return Buffer.from(opened.bytes);
+  const writer = BufferWriter.allocate(opened.sizeBytes);
+  for await (const chunk of opened.chunks) {
+    writer.append(chunk);
+    releaseBuffer(chunk);
   }
+  return writer.seal();
 }
 
 /** Shares the bytes of an opened blob with another reader. */

@@ -5,9 +5,9 @@ import { HASH_POOL } from "../../core/hashing/hash-pool.ts";
 import type { RunningHash } from "../../core/hashing/running-hash.ts";
 import { hexOf, type Key, keyOfBytes, keyOfHex } from "../../core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../../core/limits.ts";
-import { assertNotReleased, releaseBuffer } from "../../core/memory/buffer-pool.ts";
-import type { BlobSource } from "../peer/peer.ts";
-import type { Backend, Stage } from "../storage/backend.ts";
+import { assertNotReleased, isPooled, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import { type BlobSource, sourceOfBytes } from "../peer/peer.ts";
+import type { Backend, CommitOutcome, FilledStage, Stage } from "../storage/backend.ts";
 import { BlockFingerprints } from "./fingerprints.ts";
 import { endsWithFooter, tailOf } from "./footer.ts";
 import { encodeFingerprints } from "./stored-fingerprints.ts";
@@ -15,14 +15,16 @@ import type { TakeTurn } from "./upload-turns.ts";
 import { isSmall } from "./verify.ts";
 import type { WriteState } from "./write-state.ts";
 
-/** A complete, hashed upload, which is sent to all owners from the stage of the local backend. */
+type StagingBackend = Pick<Backend, "stage" | "tryPutNew">;
+
+/** A complete, hashed upload, which is sent to all owners from memory, or from the stage of the local backend. */
 export interface StagedUpload {
   readonly key: Key;
   /** True if the blob belongs to an object. */
   readonly hasFooter: boolean;
   /** Must be aborted when nobody reads the bytes any more. */
-  readonly stage: Stage;
-  /** Set if replicas are still being read from the stage. `ReceivedBody.release` takes effect when it resolves. */
+  readonly stage: FilledStage;
+  /** Set if replicas are still being read from the stage. The disposal of its body waits for this. */
   inUseUntil?: Promise<unknown>;
 }
 
@@ -46,7 +48,7 @@ export interface BodyDigests {
 }
 
 export type StageUploadOptions = ReceivedUpload & {
-  readonly backend: Pick<Backend, "stage">;
+  readonly backend: StagingBackend;
   readonly maxBytes: number;
   readonly syncsEarly?: boolean;
   /** Ends the upload if the disk hangs. A node that sends the bytes itself notices that, but others would wait on. */
@@ -55,16 +57,14 @@ export type StageUploadOptions = ReceivedUpload & {
   readonly takeTurn?: TakeTurn | undefined;
 };
 
-/** A body that was read to its end. */
-export interface ReceivedBody {
+/** A body that was read to its end. Its disposal removes the stage, but does not wait, because the disk may hang. */
+export interface ReceivedBody extends Disposable {
   /** 40 hexadecimal digits. */
   readonly sha1: string;
   readonly sizeBytes: number;
   readonly digests: BodyDigests | undefined;
   /** Makes the blob, once. That of an object ends with a footer. If this fails, the stage is removed. */
   seal(footer?: Uint8Array): Promise<StagedUpload>;
-  /** Removes the stage. Does not wait, because the disk may hang. */
-  release(): void;
 }
 
 /** Stages and hashes a blob. If anything fails, the stage is removed. */
@@ -88,17 +88,15 @@ async function receiveWhole(
   const digests = await complete();
   const key = keyOfBytes(bytes);
   assertKey(expected, key);
-  let staged: StagedUpload | undefined;
   return {
     sha1: hexOf(key),
     sizeBytes: bytes.length,
     digests,
     async seal(footer) {
       const blob = footer ? Buffer.concat([bytes, footer]) : bytes;
-      staged = await stageBytes(footer ? keyOfBytes(blob) : key, blob, backend);
-      return staged;
+      return heldInMemory(footer ? keyOfBytes(blob) : key, blob, backend);
     },
-    release: () => afterUse(staged, () => staged?.stage.abort()),
+    [Symbol.dispose]: () => undefined,
   };
 }
 
@@ -136,22 +134,27 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
     staged = { key, hasFooter: footer !== undefined || endsWithFooter(tail), stage };
     return staged;
   };
-  return { ...body, seal: (footer) => seal(footer).catch(fail), release: () => afterUse(staged, release) };
+  const releaseAfterUse = () => void (staged?.inUseUntil ? staged.inUseUntil.then(release) : release());
+  return { ...body, seal: (footer) => seal(footer).catch(fail), [Symbol.dispose]: releaseAfterUse };
 }
 
-function afterUse(staged: StagedUpload | undefined, release: () => unknown): void {
-  if (staged?.inUseUntil) void staged.inUseUntil.then(release);
-  else release();
+/**
+ * A small blob needs no stage unless the backend has to compare it with a replica. The bytes must never change, because
+ * a write that has timed out may still store them.
+ */
+function heldInMemory(key: Key, bytes: Uint8Array, backend: StagingBackend): StagedUpload {
+  const commit = () => backend.tryPutNew?.(key, bytes) ?? commitViaStage(key, bytes, backend);
+  const stage = { ...sourceOfBytes(bytes), commit, abort: async () => undefined };
+  return { key, hasFooter: endsWithFooter(bytes), stage };
 }
 
-async function stageBytes(key: Key, bytes: Uint8Array, backend: BesidesBody["backend"]): Promise<StagedUpload> {
+async function commitViaStage(key: Key, bytes: Uint8Array, backend: StagingBackend): Promise<CommitOutcome> {
   const stage = await backend.stage(bytes.length);
   try {
     await stage.write(bytes);
-    return { key, hasFooter: endsWithFooter(bytes), stage };
-  } catch (error) {
+    return await stage.commit(key);
+  } finally {
     await stage.abort();
-    throw error;
   }
 }
 
@@ -234,7 +237,7 @@ export function tooLarge(maxBytes: number, sizeBytes?: number): CaskError {
 }
 
 export interface StageInTimeOptions {
-  readonly backend: Pick<Backend, "stage">;
+  readonly backend: StagingBackend;
   readonly clock: Clock;
   readonly late: () => CaskError;
   readonly whose: string;
@@ -243,7 +246,12 @@ export interface StageInTimeOptions {
 /** Limits the time that the disk may take for each chunk. The source must limit its own. */
 export async function stageInTime(key: Key, source: BlobSource, options: StageInTimeOptions): Promise<StagedUpload> {
   const { backend, clock, late, whose } = options;
-  const stall = new IdleTimeout(clock, LOCAL_READ_TIMEOUT_MS, late);
+  const bytes = source.inMemory?.();
+  if (bytes) {
+    assertKey(key, keyOfBytes(bytes));
+    return heldInMemory(key, isPooled(bytes) ? Buffer.from(bytes) : bytes, backend);
+  }
+  using stall = new IdleTimeout(clock, LOCAL_READ_TIMEOUT_MS, late);
   const staging = stageSource(key, source, { backend, stall });
   try {
     return await abortable(staging, stall.signal);
@@ -251,21 +259,14 @@ export async function stageInTime(key: Key, source: BlobSource, options: StageIn
     // the caller gave up, so only release its resources
     staging.then(({ stage }) => stage.abort()).catch(() => undefined);
     throw asCaskError(error, "STORAGE_FAILED", whose);
-  } finally {
-    stall.stop();
   }
 }
 
 async function stageSource(
   key: Key,
   source: BlobSource,
-  { backend, stall }: { readonly backend: StageInTimeOptions["backend"]; readonly stall: IdleTimeout },
+  { backend, stall }: { readonly backend: StagingBackend; readonly stall: IdleTimeout },
 ): Promise<StagedUpload> {
-  const bytes = source.inMemory?.();
-  if (bytes) {
-    assertKey(key, keyOfBytes(bytes));
-    return stageBytes(key, bytes, backend);
-  }
   async function* timed(): AsyncGenerator<Uint8Array> {
     stall.pause();
     for await (const chunk of source.read()) {
@@ -285,7 +286,7 @@ async function stageSource(
   });
 }
 
-/** True for an upload that this node has received, and staged in its backend. */
-export function isStage(source: BlobSource): source is Stage {
+/** True for an upload that this node has received and hashed. */
+export function isStage(source: BlobSource): source is FilledStage {
   return "commit" in source;
 }

@@ -78,6 +78,9 @@ export interface Stage {
   abort(): Promise<void>;
 }
 
+/** A stage after its last `write`. */
+export type FilledStage = Pick<Stage, "sizeBytes" | "read" | "inMemory" | "fileName" | "commit" | "abort">;
+
 export interface WholeReplica {
   /** May be a pooled buffer. */
   readonly bytes: Buffer;
@@ -135,6 +138,11 @@ export interface Backend {
   readonly store: string;
   /** Starts an upload. Rejects with NO_SPACE if `sizeHint` bytes cannot fit. */
   stage(sizeHint?: number): Promise<Stage>;
+  /**
+   * Stores a small blob without a stage, if it is known without I/O to be absent. Null: use `stage`. Otherwise it keeps
+   * the promises of `Stage.commit`. The bytes are not copied, so they must never change, and must not be pooled.
+   */
+  tryPutNew?(key: Key, bytes: Uint8Array): Promise<"stored"> | null;
   get(key: Key): Promise<StoredBlob | null>;
   stat(key: Key): Promise<Stat | null>;
   /** Reads a replica with one call, if it is known without I/O to exist. Null: call `get`. */

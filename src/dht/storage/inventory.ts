@@ -173,9 +173,14 @@ export class Inventory implements Backend {
     const stage = await this.inner.stage(sizeHint);
     const commit = stage.commit.bind(stage);
     // Assigned as a literal, the function would be allocated in the old generation, and keep the bytes alive.
-    const commitAndNote = (key: Key) => this.commit(key, commit, stage.sizeBytes);
+    const commitAndNote = (key: Key) => this.noteCommit(key, commit(key), stage.sizeBytes);
     stage.commit = commitAndNote;
     return stage;
+  }
+
+  tryPutNew(key: Key, bytes: Uint8Array): Promise<"stored"> | null {
+    const storing = this.inner.tryPutNew?.(key, bytes);
+    return storing ? this.noteCommit(key, storing, bytes.length) : null;
   }
 
   async get(key: Key): Promise<StoredBlob | null> {
@@ -259,12 +264,11 @@ export class Inventory implements Backend {
   }
 
   /**
-   * Starts the inner commit immediately, because an `abort` that follows must not overtake it. If
-   * the update of the table had to wait, a deletion may have followed, so the backend is asked.
+   * The inner commit has begun without this mutex, because an `abort` that follows must not overtake it. If the update
+   * of the table had to wait, a deletion may have followed, so the backend is asked.
    */
-  private commit(key: Key, commit: Stage["commit"], sizeBytes: number): Promise<CommitOutcome> {
+  private noteCommit<T extends CommitOutcome>(key: Key, committing: Promise<T>, sizeBytes: number): Promise<T> {
     const mustWait = this.mutex.isBusy(key);
-    const committing = commit(key);
     committing.catch(() => undefined); // the caller gets the rejection from the line below
     return this.mutex.run(key, async () => {
       let isCertain = false;

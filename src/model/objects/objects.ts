@@ -2,7 +2,7 @@ import { checkBucket } from "../../core/bucket-name.ts";
 import { CaskError } from "../../core/errors.ts";
 import { asTransfer } from "../../core/memory/transfers.ts";
 import type { Get } from "../../dht/blobs/get.ts";
-import { closeOpened, type Opened } from "../../dht/replica/opened.ts";
+import { closing, type Opened } from "../../dht/replica/opened.ts";
 import { BucketRequests } from "../buckets/bucket-requests.ts";
 import type { Buckets } from "../buckets/buckets.ts";
 import { Expiry } from "../buckets/expiry.ts";
@@ -223,12 +223,9 @@ export class Objects {
   /** Stores the opened content of another object, and closes it. Open it and call this within `asTransfer`. */
   async writeOpened(object: NewObject, opened: Opened, options: CopyOptions): Promise<StoredObject> {
     const { signal, observer, ...encryption } = options;
-    try {
-      const body = { ...copyOf(opened, observer), ...encryption };
-      return await this.uploads.write({ ...object, via: "Copy" }, body, signal);
-    } finally {
-      closeOpened(opened);
-    }
+    using _opened = closing(opened);
+    const body = { ...copyOf(opened, observer), ...encryption };
+    return await this.uploads.write({ ...object, via: "Copy" }, body, signal);
   }
 
   /** Returns a deleted object's last version, for undeleting. Rejects with NOT_FOUND or PRECONDITION_FAILED. */

@@ -2,7 +2,7 @@ import { CaskError, hasCode } from "../../core/errors.ts";
 import { type Put, tooFewReplicas } from "../../dht/blobs/put.ts";
 import { rowFingerprintOf } from "../../dht/replica/fingerprints.ts";
 import { encodeFooter } from "../../dht/replica/footer.ts";
-import { chunksOf, closeOpened } from "../../dht/replica/opened.ts";
+import { chunksOf, closing } from "../../dht/replica/opened.ts";
 import { encryptedSize } from "../encryption/cipher.ts";
 import { needsKey } from "../encryption/hashes.ts";
 import {
@@ -114,12 +114,8 @@ export class Reencryption {
       { sizeBytes: part.sizeBytes, parts: [part] },
       keyring.keyOf(version)?.cipher,
     );
-    const opened = await content.open(signal);
-    try {
-      yield* chunksOf(opened);
-    } finally {
-      closeOpened(opened);
-    }
+    using opened = closing(await content.open(signal));
+    yield* chunksOf(opened);
   }
 
   private async storeContent(version: ObjectVersion, how: Rewrite, pendingIds: string[]): Promise<Content> {
@@ -152,25 +148,21 @@ export class Reencryption {
     const isWhole = !isMultipartObject(plain);
     const complete = async () => (isWhole ? { etag: etagOf(plain), ...(checksums && { checksums }) } : undefined);
     const body = { chunks: how.read(former), sizeBytes, expected: undefined, complete, isOfAnySize: true };
-    const received = await receiveEncrypted(put, body, keyring.master(how.keyId), random);
-    try {
-      const { sha1, sentSha1, encryption } = received;
-      if (received.sizeBytes !== sizeBytes || (isWhole && sentSha1 !== plainSha1)) {
-        throw new CaskError("KEY_MISMATCH", "the data does not match the hash of the version");
-      }
-      const footer = encodeFooter({ ...footerFieldsOf(plain), sha1, sizeBytes, encryption });
-      const staged = await received.seal(footer);
-      const fingerprint = rowFingerprintOf(staged.stage.inMemory?.());
-      const part = { key: staged.key, sizeBytes, blobBytes: encryptedSize(sizeBytes) + footer.length, fingerprint };
-      const pending = pendingRowOf(plain.id, part);
-      pendingIds.push(pending.id);
-      await metastore.write("begin", pending);
-      const { needsMajority: needsTwoZones, isLate: isBusy, isSilent } = replicator;
-      const blob = await put.store(staged, { needsTwoZones, isBusy, isSilent, signal: how.signal });
-      if (!blob.success) throw tooFewReplicas(blob);
-      return { parts: [part], sha1, encryption };
-    } finally {
-      received.release();
+    using received = await receiveEncrypted(put, body, keyring.master(how.keyId), random);
+    const { sha1, sentSha1, encryption } = received;
+    if (received.sizeBytes !== sizeBytes || (isWhole && sentSha1 !== plainSha1)) {
+      throw new CaskError("KEY_MISMATCH", "the data does not match the hash of the version");
     }
+    const footer = encodeFooter({ ...footerFieldsOf(plain), sha1, sizeBytes, encryption });
+    const staged = await received.seal(footer);
+    const fingerprint = rowFingerprintOf(staged.stage.inMemory?.());
+    const part = { key: staged.key, sizeBytes, blobBytes: encryptedSize(sizeBytes) + footer.length, fingerprint };
+    const pending = pendingRowOf(plain.id, part);
+    pendingIds.push(pending.id);
+    await metastore.write("begin", pending);
+    const { needsMajority: needsTwoZones, isLate: isBusy, isSilent } = replicator;
+    const blob = await put.store(staged, { needsTwoZones, isBusy, isSilent, signal: how.signal });
+    if (!blob.success) throw tooFewReplicas(blob);
+    return { parts: [part], sha1, encryption };
   }
 }

@@ -241,10 +241,9 @@ export class Uploads {
   async store(upload: Prepared, body: ObjectBody, signal?: AbortSignal): Promise<{ row: NewVersion; blob: PutResult }> {
     const { metastore, replicator, put } = this.options;
     const { id, object } = upload;
-    let received: ReceivedObject | undefined;
     let blob: PutResult | undefined;
     try {
-      received = await this.receive(object, body);
+      using received = await this.receive(object, body);
       const description = this.describe(upload, received);
       const footer = footerOf(object, description);
       const staged = await received.seal(footer);
@@ -271,8 +270,6 @@ export class Uploads {
       // A restored version stays pending, so that the next attempt can reuse its id. It expires after a day anyway.
       if (object.nonce === undefined) metastore.write("abandon", id).catch(() => undefined);
       throw error;
-    } finally {
-      received?.release();
     }
   }
 

@@ -2,16 +2,17 @@ import type { Access } from "../../api/access/access.ts";
 import { READING_BLOBS } from "../../api/access/route-questions.ts";
 import type { BlobRules } from "../../api/serving/blob-context.ts";
 import { CaskError } from "../../core/errors.ts";
+import { mayBeAcceptedLoss } from "../../dht/replica/blob-fates.ts";
 import type { LostBlobs } from "../../model/objects/standalone/lost-blobs.ts";
 import type { NodeParts } from "./parts.ts";
 
-interface Deciders extends Pick<NodeParts, "objectLayer" | "cleanUp"> {
+interface Deciders extends Pick<NodeParts, "replicas" | "objectLayer" | "cleanUp"> {
   readonly lostBlobs: Pick<LostBlobs, "noteWitnessed">;
   readonly guards: { readonly access: Access };
 }
 
 /** What master keys, bans, clean-ups and access keys mean for the routes of blobs. */
-export function blobRulesOf({ objectLayer, cleanUp, lostBlobs, guards }: Deciders): BlobRules {
+export function blobRulesOf({ replicas, objectLayer, cleanUp, lostBlobs, guards }: Deciders): BlobRules {
   const { keySelector, bans } = objectLayer.objects;
   return {
     assertUploadAllowed(isRestored) {
@@ -23,7 +24,9 @@ export function blobRulesOf({ objectLayer, cleanUp, lostBlobs, guards }: Decider
           "or allow blobs as plaintext with CASK_ENCRYPT_ALL=false on all nodes",
       );
     },
-    noteStored: (key) => lostBlobs.noteWitnessed([key]),
+    async noteStored(key) {
+      if (mayBeAcceptedLoss(replicas.fates, key)) await lostBlobs.noteWitnessed([key]);
+    },
     mayBeBanned: (key) => bans.mayHave(key),
     assertNotBanned: (key) => bans.assertAllowed(key),
     noteRead: (key) => cleanUp.blobReads.note(key),

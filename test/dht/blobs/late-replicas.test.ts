@@ -8,6 +8,7 @@ import { MemoryBackend } from "../../../src/dht/storage/memory.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
+import { streamOf } from "../../support/fakes/stub.ts";
 import { viewOf } from "../../support/fakes/views.ts";
 
 /** Room for four late uploads. */
@@ -39,8 +40,8 @@ function setUp({ count = 3, writeQuorum = 2 } = {}) {
 
   /** Begins an upload. `copies` is set when it is answered. */
   async function begin() {
-    const whole = async () => Buffer.from(`blob ${uploadCount++}`);
-    const request = { whole, sizeBytes: undefined, expected: undefined, complete: async () => undefined };
+    const chunks = streamOf(Buffer.from(`blob ${uploadCount++}`));
+    const request = { chunks, sizeBytes: undefined, expected: undefined, complete: async () => undefined };
     const received = await receiveUpload({ ...request, backend, maxBytes: 100 });
     const upload = await received.seal();
     const state = {
@@ -50,7 +51,7 @@ function setUp({ count = 3, writeQuorum = 2 } = {}) {
     };
     void replicate({ upload, view, clock }, services).then(({ copies }) => {
       state.copies = copies.length;
-      received.release();
+      received[Symbol.dispose]();
     });
     await settle();
     return state;

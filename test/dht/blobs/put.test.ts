@@ -264,9 +264,9 @@ test("an object is refused before it takes any space if too many nodes are full 
 
 test("syncs copies and blobs by hash early, but not the upload of an object", async () => {
   const { put, syncEarly } = setUp();
-  (await put.receive(upload(BYTES))).release();
+  (await put.receive(upload(BYTES)))[Symbol.dispose]();
   expect(syncEarly).not.toHaveBeenCalled();
-  (await put.receive(upload(BYTES, { isCopy: true }))).release();
+  (await put.receive(upload(BYTES, { isCopy: true })))[Symbol.dispose]();
   expect(syncEarly).toHaveBeenCalledTimes(1);
   await put.put(upload(BYTES));
   expect(syncEarly).toHaveBeenCalledTimes(2);

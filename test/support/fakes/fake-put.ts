@@ -8,7 +8,7 @@ export const PUT_NOWHERE = {
     sizeBytes: 1,
     digests: await complete?.(),
     seal: async (footer: Uint8Array) => ({ key: keyOfBytes(footer), stage: {} }),
-    release: () => undefined,
+    [Symbol.dispose]: () => undefined,
   }),
   store: async ({ key }: { key: string }) => ({ success: true, key, copies: [], wanted: 0 }),
   noteFailure: () => undefined,

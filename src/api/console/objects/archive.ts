@@ -5,14 +5,13 @@ import { formatNumber } from "../../../core/format.ts";
 import { noMemory } from "../../../core/memory/allowance.ts";
 import { memorySizes } from "../../../core/memory/budget.ts";
 import { parseJsonObject } from "../../../dht/peer/protocol.ts";
-import { chunksOf, closeOpened, copiesOf } from "../../../dht/replica/opened.ts";
+import { chunksOf, closing, copiesOf } from "../../../dht/replica/opened.ts";
 import { hasCustomerKey } from "../../../model/encryption/hashes.ts";
 import type { ObjectVersion } from "../../../model/metadata/object-version.ts";
 import { withConditions } from "../../access/caller.ts";
 import { readDocument } from "../../http/transfer/read-body.ts";
 import { releaseMemory } from "../../http/transfer/request-memory.ts";
-import { assertKnown, drainedOrClosed } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { assertKnown, closeSignal, drainedOrClosed } from "../../http/transfer/responses.ts";
 import { auditItem, noteForAudit } from "../../serving/audit/audit.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 import { ArchivePaths, safePath } from "./archive-paths.ts";
@@ -159,12 +158,8 @@ async function* entriesOf(
     const path = paths.ofFile(wanted);
     accessTimes.note([version]);
     auditItem(req, { name, version: version.details.isVersioned ? version.id : undefined, status: 200 });
-    const opened = await objects.content(version).open(signal);
-    try {
-      yield { name: path, lastModified, input: copiesOf(chunksOf(opened)) };
-    } finally {
-      closeOpened(opened);
-    }
+    using opened = closing(await objects.content(version).open(signal));
+    yield { name: path, lastModified, input: copiesOf(chunksOf(opened)) };
   }
 }
 

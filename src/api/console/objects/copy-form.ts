@@ -6,7 +6,7 @@ import { etagOf, type ObjectVersion } from "../../../model/metadata/object-versi
 import type { ObjectLocation } from "../../../model/metadata/protocol/metadata-protocol.ts";
 import { copyAs } from "../../access/add-only.ts";
 import { mayPublish, tagsForCopy } from "../../access/copies.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal } from "../../http/transfer/responses.ts";
 import { auditItem } from "../../serving/audit/audit.ts";
 import { checkExpiring } from "../../serving/authorize.ts";
 import type { ObjectExchange } from "../../serving/context.ts";

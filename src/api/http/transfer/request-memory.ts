@@ -48,10 +48,7 @@ const USES = {
 
 type Use = keyof typeof USES;
 
-/**
- * A client's upload is held as it has arrived, and as the copy in its stage. If only one were charged, twice as many
- * would begin as `MemorySizes.stagedBytes` has room for, and a burst would go through temporary files.
- */
+/** A client's upload is held as it has arrived, and as a copy: with its footer, or in a request to another node. */
 const UPLOAD_COPIES_COUNT = 2;
 
 /** A row of a listing with a key of usual length, and its part of the response. */

@@ -201,3 +201,12 @@ export function drainedOrClosed(res: ServerResponse): Promise<void> {
     res.on("drain", done).on("close", done);
   });
 }
+
+/** Aborts when the connection closes before the response is complete. */
+export function closeSignal(res: ServerResponse): AbortSignal {
+  const controller = new AbortController();
+  res.once("close", () => {
+    if (!res.writableFinished) controller.abort(new CaskError("BAD_REQUEST", "the client closed the connection"));
+  });
+  return controller.signal;
+}

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { CaskError, hasCode } from "../../../core/errors.ts";
+import { hasCode } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import { assertNotReleased, isPooled, releaseBuffer } from "../../../core/memory/buffer-pool.ts";
 import { isLargeTransfer, TRANSFERS, type Transfer } from "../../../core/memory/transfers.ts";
@@ -7,6 +7,7 @@ import type { ByteRange } from "../../../dht/peer/peer.ts";
 import type { Opened } from "../../../dht/replica/opened.ts";
 import { parseRange } from "./byte-range.ts";
 import { needsContent, type Validators } from "./preconditions.ts";
+import { closeSignal } from "./responses.ts";
 import { writeBody } from "./write-body.ts";
 
 /** What a response sends: a blob or an object. */
@@ -168,15 +169,6 @@ function releaseWhenSent(res: ServerResponse, bytes: Buffer): void {
 /** Measures only the time in which the socket made no progress. */
 function watchForStall(res: ServerResponse, stallMs: number): void {
   res.setTimeout(stallMs, () => res.destroy());
-}
-
-/** Aborts when the connection closes before the response is complete. */
-export function closeSignal(res: ServerResponse): AbortSignal {
-  const controller = new AbortController();
-  res.once("close", () => {
-    if (!res.writableFinished) controller.abort(new CaskError("BAD_REQUEST", "the client closed the connection"));
-  });
-  return controller.signal;
 }
 
 function validatorsIn({ etag, "last-modified": modified }: Headers): Validators {

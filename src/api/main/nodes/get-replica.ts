@@ -9,7 +9,8 @@ import { encodeFrames } from "../../../dht/replica/encode-frames.ts";
 import type { Opened } from "../../../dht/replica/opened.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../../dht/replica/verify.ts";
 import { parseRange } from "../../http/transfer/byte-range.ts";
-import { type Content, closeSignal, send, serveBlob } from "../../http/transfer/serve-content.ts";
+import { closeSignal } from "../../http/transfer/responses.ts";
+import { type Content, send, serveBlob } from "../../http/transfer/serve-content.ts";
 import type { PeerContext } from "../../serving/blob-context.ts";
 
 /**

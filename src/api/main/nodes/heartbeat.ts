@@ -1,8 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { hasCode } from "../../../core/errors.ts";
 import { type Json, parseNodeInfo } from "../../../dht/peer/protocol.ts";
-import { sendJson } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal, sendJson } from "../../http/transfer/responses.ts";
 import type { PeerContext } from "../../serving/blob-context.ts";
 
 /** Answers the handshake of another node. The caller has checked its secret, which Go nodes send in the body. */

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Key } from "../../../core/key.ts";
 import type { PutReceipt } from "../../../dht/peer/peer.ts";
 import { HEADER } from "../../../dht/peer/protocol.ts";
-import { stageUpload } from "../../../dht/replica/staged-upload.ts";
+import { receiveUpload } from "../../../dht/replica/staged-upload.ts";
 import { contentLength } from "../../http/transfer/read-body.ts";
 import { holdReplica } from "../../http/transfer/request-memory.ts";
 import { sendJson } from "../../http/transfer/responses.ts";
@@ -25,8 +25,8 @@ export async function putLocal(
   key: Key,
 ): Promise<void> {
   context.localPeer.checkDeleted(key, purposeOf(req)); // before the body is read
-  const endTransit = context.localPeer.inTransit.begin(key, acceptedPurpose(context, req));
-  const { store, outcome } = await storeReplica(context, req, key).finally(endTransit);
+  using _transit = context.localPeer.inTransit.begin(key, acceptedPurpose(context, req));
+  const { store, outcome } = await storeReplica(context, req, key);
   res.setHeader(HEADER.store, store);
   res.setHeader(HEADER.outcome, outcome);
   sendJson(res, outcome === "stored" ? 201 : 200, { key, outcome });
@@ -44,12 +44,9 @@ async function storeReplica(
   expected: Key | undefined,
 ): Promise<PutReceipt & { readonly key: Key }> {
   const replica = await replicaIn(context, req, expected);
-  const { key, stage } = await stageUpload(replica);
-  try {
-    return { key, ...(await context.localPeer.put(key, stage, undefined, replica.purpose)) };
-  } finally {
-    void stage.abort(); // a hanging disk must not delay the response
-  }
+  using received = await receiveUpload(replica);
+  const { key, stage } = await received.seal();
+  return { key, ...(await context.localPeer.put(key, stage, undefined, replica.purpose)) };
 }
 
 async function replicaIn(context: PeerContext, req: IncomingMessage, expected: Key | undefined) {

@@ -6,8 +6,7 @@ import { FEED_PAGE_MAX_COUNT } from "../../../model/notifications/change-feed.ts
 import { textOfCursor } from "../../../model/notifications/feed-cursor.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
 import { holdPage } from "../../http/transfer/request-memory.ts";
-import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { assertKnown, closeSignal, sendJson } from "../../http/transfer/responses.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 import { Watcher } from "../../serving/watcher.ts";
 

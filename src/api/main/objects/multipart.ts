@@ -5,8 +5,7 @@ import { etagOf, type MetadataRow, type ObjectVersion } from "../../../model/met
 import { type ChosenPart, PARTS_MAX_COUNT } from "../../../model/objects/multipart/multipart-uploads.ts";
 import { checkUploader, completeAs, onlyAdds } from "../../access/add-only.ts";
 import { readDocument } from "../../http/transfer/read-body.ts";
-import { assertKnown, sendJson } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { assertKnown, closeSignal, sendJson } from "../../http/transfer/responses.ts";
 import { rawUpload } from "../../http/transfer/upload.ts";
 import type { ObjectExchange } from "../../serving/context.ts";
 import { expectedBy } from "../../serving/write-conditions.ts";

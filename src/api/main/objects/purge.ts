@@ -1,7 +1,6 @@
 import { CaskError } from "../../../core/errors.ts";
 import { formatPlace, isPrefix, type ObjectPlace, parsePlace } from "../../../core/place.ts";
-import { sendJson } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal, sendJson } from "../../http/transfer/responses.ts";
 import type { PurgeAnswer } from "../../schemas/purge.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { ObjectExchange } from "../../serving/context.ts";

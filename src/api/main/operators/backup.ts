@@ -10,8 +10,8 @@ import { ObjectContent } from "../../../model/objects/object-content.ts";
 import { restoreMarker, restoreObject, restoreVersion } from "../../../model/objects/restore.ts";
 import { type LineAndBytes, lineAndBytesOf } from "../../http/transfer/line-and-bytes.ts";
 import { listingSignal } from "../../http/transfer/listing-signal.ts";
-import { sendJson, sendLines } from "../../http/transfer/responses.ts";
-import { closeSignal, serveContent } from "../../http/transfer/serve-content.ts";
+import { closeSignal, sendJson, sendLines } from "../../http/transfer/responses.ts";
+import { serveContent } from "../../http/transfer/serve-content.ts";
 import { partObserver } from "../../s3/copy-object.ts";
 import type { BackupLine, ClusterState } from "../../schemas/backup.ts";
 import {

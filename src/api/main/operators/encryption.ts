@@ -12,8 +12,7 @@ import {
 } from "../../../model/metadata/object-version.ts";
 import type { ListedVersion } from "../../../model/metadata/store/versions/versions.ts";
 import { holdPass } from "../../http/transfer/request-memory.ts";
-import { sendLines } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal, sendLines } from "../../http/transfer/responses.ts";
 import type { EncryptionLine, EncryptionProgress } from "../../schemas/encryption.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";

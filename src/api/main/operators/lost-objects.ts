@@ -1,8 +1,7 @@
 import type { Request, Response } from "express";
 import { messageOf } from "../../../core/errors.ts";
 import { holdPass } from "../../http/transfer/request-memory.ts";
-import { sendLines } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal, sendLines } from "../../http/transfer/responses.ts";
 import type { LostLine } from "../../schemas/backup.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";

@@ -3,8 +3,7 @@ import { messageOf } from "../../../core/errors.ts";
 import { kindOfSize } from "../../../model/metadata/store/format/codec.ts";
 import type { Orphan, ScanOptions, ScanPart } from "../../../model/objects/gc/orphans.ts";
 import { holdPass } from "../../http/transfer/request-memory.ts";
-import { sendLines } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal, sendLines } from "../../http/transfer/responses.ts";
 import type { OperatorContext } from "../../serving/context.ts";
 
 const PROGRESS_EVERY_MS = 1_000;

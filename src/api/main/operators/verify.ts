@@ -9,8 +9,7 @@ import type { ListedVersion } from "../../../model/metadata/store/versions/versi
 import { VERDICT_OF_LACK } from "../../../model/objects/standalone/blob-verifier.ts";
 import type { Verdict } from "../../../model/objects/verify/content-check.ts";
 import { holdPass } from "../../http/transfer/request-memory.ts";
-import { sendLines } from "../../http/transfer/responses.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal, sendLines } from "../../http/transfer/responses.ts";
 import type { VerifyLine, VerifyProgress } from "../../schemas/verify.ts";
 import { authorize } from "../../serving/authorize.ts";
 import type { OperatorContext } from "../../serving/context.ts";

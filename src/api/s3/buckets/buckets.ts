@@ -7,7 +7,7 @@ import type { BucketSettings } from "../../../model/buckets/settings.ts";
 import { md5Of } from "../../http/transfer/content-md5.ts";
 import { isoDate } from "../../http/transfer/dates.ts";
 import { readDocument } from "../../http/transfer/read-body.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal } from "../../http/transfer/responses.ts";
 import { checkOwnership } from "../../serving/rules/bucket-access.ts";
 import { aclIn } from "../attributes/acl.ts";
 import { tagsInXml } from "../attributes/tags.ts";

@@ -4,7 +4,7 @@ import { versionIdOf } from "../../../model/metadata/object-version.ts";
 import type { ListedVersion } from "../../../model/metadata/store/versions/versions.ts";
 import { withConditions } from "../../access/caller.ts";
 import { NEVER_PUBLIC } from "../../access/route-questions.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal } from "../../http/transfer/responses.ts";
 import { checkAccess } from "../auth/check-access.ts";
 import { currentSettings, deleteBucket, mustExist } from "../buckets/buckets.ts";
 import { type Answer, type S3Exchange, sendEmpty } from "../context.ts";

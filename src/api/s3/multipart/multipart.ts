@@ -4,7 +4,7 @@ import { PARTS_MAX_COUNT } from "../../../model/objects/multipart/multipart-uplo
 import { checkUploader } from "../../access/add-only.ts";
 import { parseRange } from "../../http/transfer/byte-range.ts";
 import { parseDate } from "../../http/transfer/dates.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal } from "../../http/transfer/responses.ts";
 import { checkNow } from "../../serving/write-conditions.ts";
 import {
   confirmEncryption,

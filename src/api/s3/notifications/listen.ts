@@ -4,7 +4,7 @@ import { CaskError, hasCode } from "../../../core/errors.ts";
 import { type EventFilter, matches, type ObjectEvent } from "../../../model/metadata/store/events/event.ts";
 import { recordOf } from "../../../model/notifications/record.ts";
 import { holdPage, releaseMemory } from "../../http/transfer/request-memory.ts";
-import { closeSignal } from "../../http/transfer/serve-content.ts";
+import { closeSignal } from "../../http/transfer/responses.ts";
 import { checkKinds } from "../../serving/rules/event-kinds.ts";
 import { Watcher } from "../../serving/watcher.ts";
 import { mustExist } from "../buckets/buckets.ts";

@@ -2,7 +2,7 @@ import type { Clock } from "../../../core/async/clock.ts";
 import { KeyedMutex } from "../../../core/async/keyed-mutex.ts";
 import type { RateLimit } from "../../../core/async/rate-limit.ts";
 import { Pacer } from "../../../core/async/steps.ts";
-import { CaskError } from "../../../core/errors.ts";
+import { CaskError, hasCode } from "../../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../../core/key.ts";
 import { type KeyRange, WHOLE_RANGE } from "../../../core/key-range.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../../core/limits.ts";
@@ -140,6 +140,21 @@ export class DiskBackend implements Backend {
     // space for small blobs is checked when they are written
     const isSmall = sizeHint !== undefined && this.isForSegments(sizeHint);
     return this.disk.staging.begin((key, staged) => this.commit(key, staged), isSmall ? undefined : sizeHint);
+  }
+
+  tryPutNew(key: Key, bytes: Uint8Array): Promise<"stored"> | null {
+    // A running change of the key may be about to store it.
+    const isAbsent = !this.mutex.isBusy(key) && !this.segments.find(key) && this.isNoFile(key);
+    if (!isAbsent || !this.isForSegments(bytes.length)) return null;
+    return this.change(key, async () => {
+      try {
+        await this.segments.store(key, bytes, null);
+        return "stored" as const;
+      } catch (error) {
+        if (hasCode(error, "NO_SPACE")) this.hiddenLimit.noteFailedWrite();
+        throw error;
+      }
+    });
   }
 
   async get(key: Key): Promise<StoredBlob | null> {

@@ -2,7 +2,7 @@ import { messageOf } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import type { Get } from "../../../dht/blobs/get.ts";
 import { findLacks, type Lack } from "../../../dht/repair/loss-search.ts";
-import { chunksOf, closeOpened, copiesOf } from "../../../dht/replica/opened.ts";
+import { chunksOf, closing, copiesOf } from "../../../dht/replica/opened.ts";
 import { findReferences } from "../../metadata/store/blob-references.ts";
 import type { Uses } from "../services.ts";
 import type { Verdict } from "../verify/content-check.ts";
@@ -55,11 +55,7 @@ export class BlobVerifier {
   }
 
   private async read(key: Key, signal: AbortSignal): Promise<void> {
-    const opened = await this.options.get.open(key, signal);
-    try {
-      for await (const _chunk of copiesOf(chunksOf(opened))) signal.throwIfAborted();
-    } finally {
-      closeOpened(opened);
-    }
+    using opened = closing(await this.options.get.open(key, signal));
+    for await (const _chunk of copiesOf(chunksOf(opened))) signal.throwIfAborted();
   }
 }

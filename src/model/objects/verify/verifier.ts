@@ -2,7 +2,7 @@ import { messageOf } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import { askEverybody } from "../../../dht/blobs/search.ts";
 import type { ReplicaStatus } from "../../../dht/peer/peer.ts";
-import { chunksOf, closeOpened, copiesOf } from "../../../dht/replica/opened.ts";
+import { chunksOf, closing, copiesOf } from "../../../dht/replica/opened.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";
 import { isLiveObject, type ObjectVersion } from "../../metadata/object-version.ts";
 import type { Objects } from "../objects.ts";
@@ -47,14 +47,10 @@ export class Verifier {
     const isOpaque = hasCustomerKey(version);
     const content = isOpaque ? objects.storedContent(version) : objects.content(version);
     const check = new ContentCheck(isOpaque ? version : objects.keyring.reveal(version));
-    const opened = await content.open(signal);
-    try {
-      for await (const chunk of copiesOf(chunksOf(opened))) {
-        signal.throwIfAborted();
-        check.update(chunk);
-      }
-    } finally {
-      closeOpened(opened);
+    using opened = closing(await content.open(signal));
+    for await (const chunk of copiesOf(chunksOf(opened))) {
+      signal.throwIfAborted();
+      check.update(chunk);
     }
     return check.verdict();
   }

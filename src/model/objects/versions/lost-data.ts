@@ -97,17 +97,13 @@ export class LostData {
     const own = { ...footerFieldsOf(version), nonce: hash("sha1", part.key) };
     const { put } = this.options;
     const body = { chunks, sizeBytes: storedSize(version, part), expected: undefined, complete: async () => undefined };
-    const received = await put.receive({ ...body, isOfAnySize: true });
-    try {
-      const content = { sha1: received.sha1, sizeBytes: received.sizeBytes };
-      if (sha1 !== "" && sha1 !== content.sha1) throw otherBytes();
-      const footer = encodeFooter({ ...own, ...content, sizeBytes: part.sizeBytes, encryption });
-      const stored = await put.store(await received.seal(footer), { signal });
-      if (!stored.success) throw tooFewReplicas(stored);
-      return { ...part, key: stored.key, blobBytes: content.sizeBytes + footer.length, fingerprint: undefined };
-    } finally {
-      received.release();
-    }
+    using received = await put.receive({ ...body, isOfAnySize: true });
+    const content = { sha1: received.sha1, sizeBytes: received.sizeBytes };
+    if (sha1 !== "" && sha1 !== content.sha1) throw otherBytes();
+    const footer = encodeFooter({ ...own, ...content, sizeBytes: part.sizeBytes, encryption });
+    const stored = await put.store(await received.seal(footer), { signal });
+    if (!stored.success) throw tooFewReplicas(stored);
+    return { ...part, key: stored.key, blobBytes: content.sizeBytes + footer.length, fingerprint: undefined };
   }
 }
 

@@ -1,8 +1,7 @@
 import { Router } from "express";
 import { parseJsonObject } from "../../../../dht/peer/protocol.ts";
 import { type LineAndBytes, lineAndBytesOf } from "../../../http/transfer/line-and-bytes.ts";
-import { sendJson } from "../../../http/transfer/responses.ts";
-import { closeSignal } from "../../../http/transfer/serve-content.ts";
+import { closeSignal, sendJson } from "../../../http/transfer/responses.ts";
 import { type AnswerTo, type ImportRequest, importRequestIn } from "../../../schemas/import.ts";
 import { settingsIn } from "../../../schemas/restore-line.ts";
 import { expressPath } from "../../../schemas/routes.ts";

@@ -128,12 +128,13 @@ export class Participant {
   /** Until the next step, the blobs count as in transit, so that repair does not fetch them from a slower member. */
   private beginTransit(keys: readonly Key[]): void {
     const { localPeer, clock } = this.options;
-    const ends = keys.map((key) => localPeer.inTransit.begin(key, "repair"));
+    const transits = new DisposableStack();
+    for (const key of keys) transits.use(localPeer.inTransit.begin(key, "repair"));
     const cancelTimer = clock.timer(NEXT_STEP_WAIT_MS, () => this.endTransit?.());
     this.endTransit = () => {
       this.endTransit = undefined;
       cancelTimer();
-      for (const end of ends) end();
+      transits.dispose();
     };
   }
 }
