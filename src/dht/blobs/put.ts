@@ -14,8 +14,6 @@ import {
   type StagedUpload,
   tooLarge,
 } from "../replica/staged-upload.ts";
-import { UploadTurns } from "../replica/upload-turns.ts";
-import { isSmall } from "../replica/verify.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import { type AdmissionOptions, admitUpload } from "./admission.ts";
@@ -55,7 +53,6 @@ const OWN_FAULTS: ReadonlySet<ErrorCode> = new Set(["STORAGE_FAILED", "READ_ONLY
 
 export class Put {
   private readonly options: PutOptions;
-  private readonly turns = new UploadTurns();
   readonly outcomes: UploadOutcomes;
 
   constructor(options: PutOptions) {
@@ -95,9 +92,7 @@ export class Put {
     await admitUpload(upload, this.options);
     // These two wait mostly for the disk. An S3 upload waits for its hashes, so early syncs would only add flushes.
     const syncsEarly = Boolean(upload.isCopy || upload.isStandalone);
-    const { sizeBytes = 0 } = upload;
-    const takeTurn = isSmall(sizeBytes) ? undefined : this.turns.begin(sizeBytes);
-    const staging = { backend, syncsEarly, takeTurn, writes: this.options.writes };
+    const staging = { backend, syncsEarly, writes: this.options.writes };
     const read = () => {
       if (encode) return receiveUpload({ ...encode(maxBytes), ...staging, maxBytes: Number.POSITIVE_INFINITY });
       return receiveUpload({ ...upload, ...staging, maxBytes });

@@ -11,7 +11,6 @@ import type { Backend, CommitOutcome, FilledStage, Stage } from "../storage/back
 import { BlockFingerprints } from "./fingerprints.ts";
 import { endsWithFooter, tailOf } from "./footer.ts";
 import { encodeFingerprints } from "./stored-fingerprints.ts";
-import type { TakeTurn } from "./upload-turns.ts";
 import { isSmall } from "./verify.ts";
 import type { WriteState } from "./write-state.ts";
 
@@ -53,8 +52,6 @@ export type StageUploadOptions = ReceivedUpload & {
   readonly syncsEarly?: boolean;
   /** Ends the upload if the disk hangs. A node that sends the bytes itself notices that, but others would wait on. */
   readonly writes?: Pick<WriteState, "unlessHanging">;
-  /** Only for a large upload from a client. */
-  readonly takeTurn?: TakeTurn | undefined;
 };
 
 /** A body that was read to its end. Its disposal removes the stage, but does not wait, because the disk may hang. */
@@ -101,7 +98,7 @@ async function receiveWhole(
 }
 
 async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBody): Promise<ReceivedBody> {
-  const stage = await acquire(options.backend.stage(options.sizeBytes), (late) => late.abort(), options);
+  const stage = await beginStage(options);
   if (options.syncsEarly) stage.syncEarly?.();
   const mayBeLarge = options.sizeBytes === undefined || !isSmall(options.sizeBytes);
   // A node that only receives replicas has little else to do, and saves the memory of the threads.
@@ -170,7 +167,7 @@ async function fill(
   { hasher, blocks }: { readonly hasher: RunningHash; readonly blocks: BlockFingerprints | null },
   options: BesidesBody,
 ) {
-  const { maxBytes, complete, takeTurn } = options;
+  const { maxBytes, complete } = options;
   let tail: Uint8Array = Buffer.alloc(0);
   let receivedBytes = 0;
   let writing: Promise<void> | undefined;
@@ -181,14 +178,11 @@ async function fill(
       receivedBytes += chunk.length;
       if (receivedBytes > maxBytes) throw tooLarge(maxBytes);
       if (writing) await Promise.all([writing, hashing]);
-      const turn = takeTurn?.(chunk.length);
-      const endTurn = turn && (await acquire(turn, (endLateTurn) => endLateTurn(), options, stage));
       tail = tailOf(tail, chunk); // before the chunk is released
       writing = unlessHanging(writeAndRecycle(stage, chunk), options, stage);
       writing.catch(() => undefined); // the next await of it rejects
       hashing = hasher.update(chunk);
       hashing?.catch(() => undefined);
-      if (endTurn) void Promise.allSettled([writing, hashing]).then(endTurn);
       blocks?.add(chunk);
     }
     const digests = await complete();
@@ -204,10 +198,11 @@ function unlessHanging<T>(step: Promise<T>, { writes }: BesidesBody, stage?: Sta
   return writes ? writes.unlessHanging(step, stage?.sizeBytes) : step;
 }
 
-/** Like `unlessHanging`, for a step whose result must be given back, even if it comes after the upload has failed. */
-function acquire<T>(step: Promise<T>, giveBack: (late: T) => unknown, options: BesidesBody, stage?: Stage): Promise<T> {
-  return unlessHanging(step, options, stage).catch((error: unknown) => {
-    step.then(giveBack).catch(() => undefined);
+/** A stage that comes only after the upload has failed is removed. */
+function beginStage(options: BesidesBody): Promise<Stage> {
+  const beginning = options.backend.stage(options.sizeBytes);
+  return unlessHanging(beginning, options).catch((error: unknown) => {
+    beginning.then((late) => late.abort()).catch(() => undefined);
     throw error;
   });
 }

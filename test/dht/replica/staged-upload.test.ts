@@ -3,7 +3,6 @@ import { keyOfBytes } from "../../../src/core/key.ts";
 import { silentLogger } from "../../../src/core/log.ts";
 import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import { type StageUploadOptions, stageUpload } from "../../../src/dht/replica/staged-upload.ts";
-import { TURNS_COUNT, UploadTurns } from "../../../src/dht/replica/upload-turns.ts";
 import { DISK_STALL_MS, SLOW_STEP_MS, WriteState } from "../../../src/dht/replica/write-state.ts";
 import type { Stage } from "../../../src/dht/storage/backend.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -195,7 +194,7 @@ test("accepts an empty body, and one that is shorter than announced, because its
   expect((await setUp([], undefined, 0).staging).key).toBe(keyOfBytes(Buffer.alloc(0)));
 });
 
-test("uploads that wait for their turn at a hanging drive fail together, and leave all turns free", async () => {
+test("uploads at a hanging drive fail together", async () => {
   const clock = new ManualClock();
   const backend = {
     probe: () => new Promise<never>(() => undefined),
@@ -203,12 +202,11 @@ test("uploads that wait for their turn at a hanging drive fail together, and lea
   };
   const writes = new WriteState(stub({ ...IDLE.writes, backend, writeable: true, clock, log: silentLogger() }));
   await writes.look();
-  const turns = new UploadTurns();
   async function* oneChunk() {
     yield A;
   }
   let failedCount = 0;
-  const uploadCount = 20 * TURNS_COUNT;
+  const uploadCount = 60;
   for (let i = 0; i < uploadCount; i++) {
     stageUpload({
       chunks: oneChunk(),
@@ -217,11 +215,9 @@ test("uploads that wait for their turn at a hanging drive fail together, and lea
       sizeBytes: A.length,
       expected: undefined,
       complete: async () => undefined,
-      takeTurn: turns.begin(A.length),
       writes,
     }).catch(() => failedCount++);
   }
   await clock.advance(DISK_STALL_MS + 3 * SLOW_STEP_MS);
   expect(failedCount).toBe(uploadCount);
-  await Promise.all(Array.from({ length: TURNS_COUNT }, () => turns.begin(A.length)(A.length)));
 });
