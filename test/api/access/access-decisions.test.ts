@@ -1,4 +1,6 @@
+import type { IncomingMessage } from "node:http";
 import { Access } from "../../../src/api/access/access.ts";
+import { verdictOf } from "../../../src/api/access/caller.ts";
 import { routeAt } from "../../../src/api/schemas/routes.ts";
 import { authorizeNode, publicObject } from "../../../src/api/serving/authorize.ts";
 import { readAccessKeys } from "../../../src/core/access-key.ts";
@@ -10,7 +12,7 @@ const KEYS = "boss:secret-of-boss:admin,app:secret-of-app:write:docs,fork:secret
 const bearer = (secret: string) => ({ authorization: `Bearer ${secret}` });
 const basic = (text: string) => ({ authorization: `Basic ${btoa(text)}` });
 
-function accessWith(keys: string, stored = {}) {
+function accessWith(keys: string, stored = {}, more = {}) {
   return new Access({
     keys: readAccessKeys(keys),
     stored: {
@@ -38,6 +40,7 @@ function accessWith(keys: string, stored = {}) {
     sessions: { accepts: () => false },
     isAudited: false,
     closedBecause: () => null,
+    ...more,
   });
 }
 
@@ -160,4 +163,17 @@ test("all objects are public only without access keys, or with an anonymous key 
 test("a password may contain colons", () => {
   const access = accessWith(KEYS, { withSecret: (secret: string) => ({ name: "a", secret }) });
   expect(access.keyFor({ headers: basic("a:b:c") })).toEqual({ name: "a", secret: "b:c" });
+});
+
+describe.each([false, true])("a node without access keys, whose audit log is on: %s,", (isAudited) => {
+  test("allows an upload, and names its action only for that log", () => {
+    const req = stub<IncomingMessage>({ method: "POST", url: "/", headers: {} });
+    accessWith("", {}, { isAudited }).checkRoute(req, routeAt("/"));
+    expect(verdictOf(req)?.action).toBe(isAudited ? "cask:WriteBlob" : undefined);
+  });
+
+  test.each(["POST /", "GET /files/docs/a", "GET /no-such-route"])("refuses %s if the cluster has keys", (request) => {
+    expect(answer(accessWith("", { hasAny: true }, { isAudited }), request, {})).toBe("CLOSED");
+    expect(answer(accessWith("", {}, { isAudited, closedBecause: () => "a peer has" }), request, {})).toBe("CLOSED");
+  });
 });
