@@ -43,6 +43,7 @@ import type {
   Vouch,
   VouchRequest,
 } from "./peer.ts";
+import { sourceOfBytes } from "./peer.ts";
 import {
   type Answer,
   destroyQuietly,
@@ -238,6 +239,8 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
     items: readonly BatchItem[],
     purpose: ReplicaPurpose,
   ): Promise<ReadonlyArray<PutReceipt | CaskError>> {
+    const [first] = items as [BatchItem];
+    if (items.length === 1) return [await this.putAlone(first.key, sourceOfBytes(first.bytes), purpose)];
     const body = encodeBatch(items);
     const stallMs = PEER_STALL_TIMEOUT_MS + body.length / PEER_SYNC_MIN_BYTES_PER_MS;
     const answer = await this.postBatch(PATH.batch, body, stallMs, SMALL_BODY_MAX_BYTES, { [HEADER.purpose]: purpose });

@@ -198,10 +198,8 @@ describe("small blobs in memory", () => {
     };
   }
 
-  test("are sent together once a few are on their way, and each has its own result", async () => {
-    const batchSizes: number[] = [];
+  test("are sent in one batch, and each has its own result", async () => {
     other.handler = answering((items, res) => {
-      batchSizes.push(items.length);
       const copies = items.map(({ bytes }) =>
         String(bytes) === "small blob 7"
           ? { error: { code: "NO_SPACE", message: "full" } }
@@ -210,10 +208,12 @@ describe("small blobs in memory", () => {
       answer(res, 200, {}, JSON.stringify({ copies }));
     });
     const ends = await putAll(peer());
-    expect(batchSizes.toSorted()).toEqual([1, 1, 1, 1, blobs.length - PUTS_ALONE_COUNT]);
+    expect(requests.filter(isBatch)).toHaveLength(1);
+    expect(requests.filter((req) => req.complete && !isBatch(req))).toHaveLength(PUTS_ALONE_COUNT);
     expect(ends[7]).toMatchObject({ status: "rejected", reason: { code: "NO_SPACE" } });
     const others = ends.filter((_, i) => i !== 7);
     expect(others.map(({ status }) => status)).toEqual(others.map(() => "fulfilled"));
+    expect(ends[0]).toMatchObject({ value: { store: "s", outcome: "stored" } });
     expect(ends[11]).toMatchObject({ value: { store: "s", outcome: "known" } });
   });
 
@@ -233,7 +233,7 @@ describe("small blobs in memory", () => {
     other.handler = () => undefined;
     const ends = putAll(peer(clock));
     await until(() => requests.length === PUTS_ALONE_COUNT);
-    await clock.advance(PEER_STALL_TIMEOUT_MS + 1); // the bytes of a batch add to its time
+    await clock.advance(PEER_STALL_TIMEOUT_MS);
     const given = (await ends).map((end) => end.status === "rejected" && end.reason.code);
     expect(given).toEqual(blobs.map(() => "PEER_SLOW"));
   });
@@ -246,7 +246,7 @@ describe("small blobs in memory", () => {
   ])("fail together if their batch %s", async (_what, given, code) => {
     other.handler = answering((_items, res) => given(requests[0] as IncomingMessage, res));
     const ends = await putAll(peer());
-    for (const end of ends) expect(end).toMatchObject({ status: "rejected", reason: { code } });
+    for (const end of ends.slice(PUTS_ALONE_COUNT)) expect(end).toMatchObject({ status: "rejected", reason: { code } });
   });
 });
 
