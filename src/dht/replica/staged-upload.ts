@@ -151,7 +151,7 @@ async function commitViaStage(key: Key, bytes: Uint8Array, backend: StagingBacke
     await stage.write(bytes);
     return await stage.commit(key);
   } finally {
-    await stage.abort();
+    void stage.abort(); // a hanging disk must not fail a replica that is durable
   }
 }
 

@@ -50,6 +50,17 @@ test("all uploads to a silent peer fail after one timeout, also those that wait 
   expect([failedMs, peer.isLinkBusy]).toEqual([Array(20).fill(3_000), false]);
 });
 
+test("a single small replica gets the time of an upload too", async () => {
+  const { clock, peer, held, failedMs, put } = setUp();
+  put(1, sourceOfBytes(Buffer.alloc(4_000)));
+  await until(() => held.length === 1);
+  for (let i = 0; i < 24; i++) {
+    await peer.has([KEY]);
+    await clock.advance(1_000);
+  }
+  expect(failedMs).toEqual([23_000]);
+});
+
 test("a burst of small replicas goes out at once", async () => {
   const { held, put } = setUp();
   put(64, sourceOfBytes(Buffer.alloc(32_000)));

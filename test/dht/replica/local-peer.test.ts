@@ -386,7 +386,7 @@ describe("a replica from memory", () => {
   });
 
   test.each(["stage", "write"])(
-    "fails after the timeout if the disk hangs in %s, and leaves neither a stage nor a part of itself",
+    "fails after the timeout if the disk hangs in %s, and may then still be stored, but leaves no stage",
     async (call) => {
       const { store, clock, backend } = setUp();
       const hanging = Promise.withResolvers<void>();

@@ -227,7 +227,7 @@ describe("the local peer", () => {
     const receipt = await whileBlocked(backend.delete, put, () => expect(stage.commit).not.toHaveBeenCalled());
     expect(receipt.outcome).toBe("stored");
     expect(writes.begun).toHaveBeenCalled();
-    await whileBlocked(stage.abort, put);
+    await whileBlocked(stage.abort, () => peer.put(KEY, { sizeBytes: BYTES.length, read: () => streamOf(BYTES) }));
     expect([peer.activeCommits, await peer.has([KEY])]).toMatchObject([0, [{ verifiedAtMs: clock.wallMs() }]]);
     await peer.remove(KEY);
     expect(await peer.has([KEY])).toMatchObject([{ verifiedAtMs: null }]);

@@ -3,6 +3,7 @@ import { dirname } from "node:path";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
+import { ByteBudget } from "../../../src/core/memory/byte-budget.ts";
 import { HiddenLimit } from "../../../src/dht/storage/disk/hidden-limit.ts";
 import { systemFiles } from "../../../src/dht/storage/fs/file-system.ts";
 import { Layout } from "../../../src/dht/storage/fs/layout.ts";
@@ -77,8 +78,8 @@ describe("a small blob is stored without a stage", () => {
   const BYTES = bytesOf(1_000, 1);
   const KEY = keyOfBytes(BYTES);
 
-  async function listed(root: string, files = systemFiles) {
-    const inner = await openWithSegments(root, files);
+  async function listed(root: string, options = {}) {
+    const inner = await openWithSegments(root, systemFiles, new SystemClock(), options);
     const backend = new Inventory({ ...unwired().inventory, inner, known: inner.known });
     await backend.load();
     return backend;
@@ -122,6 +123,33 @@ describe("a small blob is stored without a stage", () => {
     const large = bytesOf(300_000, 1);
     expect(backend.tryPutNew(keyOfBytes(large), large)).toBeNull();
     await backend.close();
+  });
+
+  test("unless segments are turned off", async () => {
+    const backend = await listed(await folders.make(), { segmentBlobMaxBytes: 0 });
+    expect(backend.tryPutNew(KEY, BYTES)).toBeNull();
+    await backend.close();
+  });
+
+  test("unless those that wait for a hanging segment have used up the memory of stages", async () => {
+    const stageBudget = new ByteBudget(1.5 * BYTES.length);
+    const backend = await listed(await folders.make(), { stageBudget });
+    const hanging = Promise.withResolvers<void>();
+    using _store = jest.spyOn(Segments.prototype, "store").mockReturnValue(hanging.promise);
+    const storing = backend.tryPutNew(KEY, BYTES);
+    const next = bytesOf(1_000, 2);
+    expect(backend.tryPutNew(keyOfBytes(next), next)).toBeNull();
+    expect(await storeBlob(backend, next)).toMatchObject({ outcome: "stored" });
+    hanging.resolve();
+    await storing;
+    expect(stageBudget.freeBytes).toBe(stageBudget.maxBytes);
+    await backend.close();
+  });
+
+  test("but not once the backend is closed", async () => {
+    const backend = await listed(await folders.make());
+    await backend.close();
+    await expect(backend.tryPutNew(KEY, BYTES)).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   });
 
   test("and a disk that refuses it is tested for a hidden limit", async () => {

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { type Clock, SystemClock } from "../../../src/core/async/clock.ts";
 import { RateLimit } from "../../../src/core/async/rate-limit.ts";
 import { SystemRandom } from "../../../src/core/random.ts";
-import { DiskBackend } from "../../../src/dht/storage/disk/disk-backend.ts";
+import { DiskBackend, type DiskBackendOptions } from "../../../src/dht/storage/disk/disk-backend.ts";
 import { type FileSystem, systemFiles } from "../../../src/dht/storage/fs/file-system.ts";
 import { Layout } from "../../../src/dht/storage/fs/layout.ts";
 import { Inventory } from "../../../src/dht/storage/inventory.ts";
@@ -15,6 +15,7 @@ export function openWithSegments(
   root: string,
   files: FileSystem = systemFiles,
   clock: Clock = new SystemClock(),
+  more: Partial<DiskBackendOptions> = {},
 ): Promise<DiskBackend> {
   return DiskBackend.open({
     root,
@@ -24,6 +25,7 @@ export function openWithSegments(
     onNotice: () => undefined,
     segmentBlobMaxBytes: 256 * 1024,
     compactionRate: new RateLimit(Number.POSITIVE_INFINITY, clock),
+    ...more,
   });
 }
 

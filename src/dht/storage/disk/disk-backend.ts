@@ -146,15 +146,8 @@ export class DiskBackend implements Backend {
     // A running change of the key may be about to store it.
     const isAbsent = !this.mutex.isBusy(key) && !this.segments.find(key) && this.isNoFile(key);
     if (!isAbsent || !this.isForSegments(bytes.length)) return null;
-    return this.change(key, async () => {
-      try {
-        await this.segments.store(key, bytes, null);
-        return "stored" as const;
-      } catch (error) {
-        if (hasCode(error, "NO_SPACE")) this.hiddenLimit.noteFailedWrite();
-        throw error;
-      }
-    });
+    // A segment that hangs keeps the bytes after their request has failed. Beyond the budget, they go to files.
+    return this.disk.stageBudget.tryTake(bytes.length) ? this.putNew(key, bytes) : null;
   }
 
   async get(key: Key): Promise<StoredBlob | null> {
@@ -298,6 +291,18 @@ export class DiskBackend implements Backend {
   private isForSegments(sizeBytes: number): boolean {
     const { segmentBlobMaxBytes } = this.options;
     return segmentBlobMaxBytes > 0 && sizeBytes <= segmentBlobMaxBytes;
+  }
+
+  private async putNew(key: Key, bytes: Uint8Array): Promise<"stored"> {
+    try {
+      await this.change(key, () => this.segments.store(key, bytes, null));
+      return "stored";
+    } catch (error) {
+      if (hasCode(error, "NO_SPACE")) this.hiddenLimit.noteFailedWrite();
+      throw error;
+    } finally {
+      this.disk.stageBudget.give(bytes.length);
+    }
   }
 
   private commit(key: Key, staged: StagedBytes): Promise<CommitOutcome> {
