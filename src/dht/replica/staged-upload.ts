@@ -5,18 +5,18 @@ import { HASH_POOL } from "../../core/hashing/hash-pool.ts";
 import type { RunningHash } from "../../core/hashing/running-hash.ts";
 import { hexOf, type Key, keyOfBytes, keyOfHex } from "../../core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../../core/limits.ts";
-import { assertNotReleased, isPooled, releaseBuffer } from "../../core/memory/buffer-pool.ts";
-import { type BlobSource, sourceOfBytes } from "../peer/peer.ts";
-import type { Backend, CommitOutcome, FilledStage, Stage } from "../storage/backend.ts";
+import { assertNotReleased, releaseBuffer } from "../../core/memory/buffer-pool.ts";
+import type { BlobSource } from "../peer/peer.ts";
+import type { Backend, FilledStage, Stage } from "../storage/backend.ts";
 import { BlockFingerprints } from "./fingerprints.ts";
 import { endsWithFooter, tailOf } from "./footer.ts";
 import { encodeFingerprints } from "./stored-fingerprints.ts";
 import { isSmall } from "./verify.ts";
 import type { WriteState } from "./write-state.ts";
 
-type StagingBackend = Pick<Backend, "stage" | "tryPutNew">;
+type StagingBackend = Pick<Backend, "stage" | "tryAdopt">;
 
-/** A complete, hashed upload, which is sent to all owners from memory, or from the stage of the local backend. */
+/** A complete, hashed upload, which is sent to all owners from the stage of the local backend. */
 export interface StagedUpload {
   readonly key: Key;
   /** True if the blob belongs to an object. */
@@ -85,15 +85,17 @@ async function receiveWhole(
   const digests = await complete();
   const key = keyOfBytes(bytes);
   assertKey(expected, key);
+  let staged: StagedUpload | undefined;
   return {
     sha1: hexOf(key),
     sizeBytes: bytes.length,
     digests,
     async seal(footer) {
       const blob = footer ? Buffer.concat([bytes, footer]) : bytes;
-      return heldInMemory(footer ? keyOfBytes(blob) : key, blob, backend);
+      staged = await stageBytes(footer ? keyOfBytes(blob) : key, blob, backend);
+      return staged;
     },
-    [Symbol.dispose]: () => undefined,
+    [Symbol.dispose]: () => afterUse(staged, () => staged?.stage.abort()),
   };
 }
 
@@ -131,27 +133,28 @@ async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: Besides
     staged = { key, hasFooter: footer !== undefined || endsWithFooter(tail), stage };
     return staged;
   };
-  const releaseAfterUse = () => void (staged?.inUseUntil ? staged.inUseUntil.then(release) : release());
-  return { ...body, seal: (footer) => seal(footer).catch(fail), [Symbol.dispose]: releaseAfterUse };
+  return { ...body, seal: (footer) => seal(footer).catch(fail), [Symbol.dispose]: () => afterUse(staged, release) };
 }
 
-/**
- * A small blob needs no stage unless the backend has to compare it with a replica. The bytes must never change, because
- * a write that has timed out may still store them.
- */
-function heldInMemory(key: Key, bytes: Uint8Array, backend: StagingBackend): StagedUpload {
-  const commit = () => backend.tryPutNew?.(key, bytes) ?? commitViaStage(key, bytes, backend);
-  const stage = { ...sourceOfBytes(bytes), commit, abort: async () => undefined };
+function afterUse(staged: StagedUpload | undefined, release: () => unknown): void {
+  if (staged?.inUseUntil) void staged.inUseUntil.then(release);
+  else release();
+}
+
+/** The bytes must never change, because the backend may adopt them. */
+async function stageBytes(key: Key, bytes: Uint8Array, backend: StagingBackend): Promise<StagedUpload> {
+  const stage = backend.tryAdopt?.(bytes) ?? (await stageCopy(bytes, backend));
   return { key, hasFooter: endsWithFooter(bytes), stage };
 }
 
-async function commitViaStage(key: Key, bytes: Uint8Array, backend: StagingBackend): Promise<CommitOutcome> {
+async function stageCopy(bytes: Uint8Array, backend: StagingBackend): Promise<Stage> {
   const stage = await backend.stage(bytes.length);
   try {
     await stage.write(bytes);
-    return await stage.commit(key);
-  } finally {
-    void stage.abort(); // a hanging disk must not fail a replica that is durable
+    return stage;
+  } catch (error) {
+    await stage.abort();
+    throw error;
   }
 }
 
@@ -239,20 +242,20 @@ export interface StageInTimeOptions {
 }
 
 /** Limits the time that the disk may take for each chunk. The source must limit its own. */
-export async function stageInTime(key: Key, source: BlobSource, options: StageInTimeOptions): Promise<StagedUpload> {
+export async function stageInTime(key: Key, source: BlobSource, options: StageInTimeOptions): Promise<FilledStage> {
   const { backend, clock, late, whose } = options;
   const bytes = source.inMemory?.();
-  if (bytes) {
-    assertKey(key, keyOfBytes(bytes));
-    return heldInMemory(key, isPooled(bytes) ? Buffer.from(bytes) : bytes, backend);
-  }
+  if (bytes) assertKey(key, keyOfBytes(bytes));
+  const adopted = bytes && backend.tryAdopt?.(bytes);
+  if (adopted) return adopted;
+
   using stall = new IdleTimeout(clock, LOCAL_READ_TIMEOUT_MS, late);
-  const staging = stageSource(key, source, { backend, stall });
+  const staging = bytes ? stageCopy(bytes, backend) : stageSource(key, source, { backend, stall });
   try {
     return await abortable(staging, stall.signal);
   } catch (error) {
     // the caller gave up, so only release its resources
-    staging.then(({ stage }) => stage.abort()).catch(() => undefined);
+    staging.then((stage) => stage.abort()).catch(() => undefined);
     throw asCaskError(error, "STORAGE_FAILED", whose);
   }
 }
@@ -261,7 +264,7 @@ async function stageSource(
   key: Key,
   source: BlobSource,
   { backend, stall }: { readonly backend: StagingBackend; readonly stall: IdleTimeout },
-): Promise<StagedUpload> {
+): Promise<FilledStage> {
   async function* timed(): AsyncGenerator<Uint8Array> {
     stall.pause();
     for await (const chunk of source.read()) {
@@ -271,7 +274,7 @@ async function stageSource(
     }
     stall.progress();
   }
-  return stageUpload({
+  const { stage } = await stageUpload({
     chunks: timed(),
     backend,
     maxBytes: source.sizeBytes,
@@ -279,6 +282,7 @@ async function stageSource(
     expected: key,
     complete: async () => undefined,
   });
+  return stage;
 }
 
 /** True for an upload that this node has received and hashed. */

@@ -139,10 +139,10 @@ export interface Backend {
   /** Starts an upload. Rejects with NO_SPACE if `sizeHint` bytes cannot fit. */
   stage(sizeHint?: number): Promise<Stage>;
   /**
-   * Stores a small blob without a stage, if it is known without I/O to be absent. Null: use `stage`. Otherwise it keeps
-   * the promises of `Stage.commit`. The bytes are not copied, so they must never change, and must not be pooled.
+   * Takes the bytes of a small blob as a stage, which saves a copy. Null: call `stage`. The bytes must never change or
+   * be freed, because a write that has timed out may still store them.
    */
-  tryPutNew?(key: Key, bytes: Uint8Array): Promise<"stored"> | null;
+  tryAdopt?(bytes: Uint8Array): FilledStage | null;
   get(key: Key): Promise<StoredBlob | null>;
   stat(key: Key): Promise<Stat | null>;
   /** Reads a replica with one call, if it is known without I/O to exist. Null: call `get`. */

@@ -7,6 +7,7 @@ import { FIRST_KEY, type KeyDigest, type KeyRange } from "../../core/key-range.t
 import {
   type Backend,
   type CommitOutcome,
+  type FilledStage,
   type Generation,
   IncompleteListing,
   type ReplicaSize,
@@ -170,17 +171,21 @@ export class Inventory implements Backend {
   }
 
   async stage(sizeHint?: number): Promise<Stage> {
-    const stage = await this.inner.stage(sizeHint);
-    const commit = stage.commit.bind(stage);
-    // Assigned as a literal, the function would be allocated in the old generation, and keep the bytes alive.
-    const commitAndNote = (key: Key) => this.noteCommit(key, commit(key), stage.sizeBytes);
-    stage.commit = commitAndNote;
-    return stage;
+    return this.noting(await this.inner.stage(sizeHint));
   }
 
-  tryPutNew(key: Key, bytes: Uint8Array): Promise<"stored"> | null {
-    const storing = this.inner.tryPutNew?.(key, bytes);
-    return storing ? this.noteCommit(key, storing, bytes.length) : null;
+  tryAdopt(bytes: Uint8Array): FilledStage | null {
+    const stage = this.inner.tryAdopt?.(bytes);
+    return stage ? this.noting(stage) : null;
+  }
+
+  /** Makes the commit of a stage update the table. */
+  private noting<T extends FilledStage>(stage: T): T {
+    const commit = stage.commit.bind(stage);
+    // Assigned as a literal, the function would be allocated in the old generation, and keep the bytes alive.
+    const commitAndNote = (key: Key) => this.commit(key, commit, stage.sizeBytes);
+    stage.commit = commitAndNote;
+    return stage;
   }
 
   async get(key: Key): Promise<StoredBlob | null> {
@@ -264,11 +269,12 @@ export class Inventory implements Backend {
   }
 
   /**
-   * The inner commit has begun without this mutex, because an `abort` that follows must not overtake it. If the update
-   * of the table had to wait, a deletion may have followed, so the backend is asked.
+   * Starts the inner commit immediately, because an `abort` that follows must not overtake it. If
+   * the update of the table had to wait, a deletion may have followed, so the backend is asked.
    */
-  private noteCommit<T extends CommitOutcome>(key: Key, committing: Promise<T>, sizeBytes: number): Promise<T> {
+  private commit(key: Key, commit: Stage["commit"], sizeBytes: number): Promise<CommitOutcome> {
     const mustWait = this.mutex.isBusy(key);
+    const committing = commit(key);
     committing.catch(() => undefined); // the caller gets the rejection from the line below
     return this.mutex.run(key, async () => {
       let isCertain = false;

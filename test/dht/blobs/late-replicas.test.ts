@@ -8,7 +8,6 @@ import { MemoryBackend } from "../../../src/dht/storage/memory.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
-import { streamOf } from "../../support/fakes/stub.ts";
 import { viewOf } from "../../support/fakes/views.ts";
 
 /** Room for four late uploads. */
@@ -40,8 +39,8 @@ function setUp({ count = 3, writeQuorum = 2 } = {}) {
 
   /** Begins an upload. `copies` is set when it is answered. */
   async function begin() {
-    const chunks = streamOf(Buffer.from(`blob ${uploadCount++}`));
-    const request = { chunks, sizeBytes: undefined, expected: undefined, complete: async () => undefined };
+    const whole = async () => Buffer.from(`blob ${uploadCount++}`);
+    const request = { whole, sizeBytes: undefined, expected: undefined, complete: async () => undefined };
     const received = await receiveUpload({ ...request, backend, maxBytes: 100 });
     const upload = await received.seal();
     const state = {

@@ -5,6 +5,7 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { buildBlobs } from "../../../src/dht/node/blobs.ts";
 import { thisMachine } from "../../../src/dht/node/machine.ts";
 import { NO_UPPER_LAYER } from "../../../src/dht/node/upper-layer.ts";
+import { MemoryBackend } from "../../../src/dht/storage/memory.ts";
 import { DHT_SETTINGS } from "../../support/fakes/bare-dht.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -28,6 +29,7 @@ test("an acknowledged upload leaves the cache if the late receiver computes anot
   const { put, cache } = await buildBlobs(
     stub({ config, machine: thisMachine, clock, random: new SeededRandom(1), log: silentLogger() }),
     stub({
+      backend: new MemoryBackend(new SeededRandom(2)),
       localPeer: { getForScrub: async () => null },
       queue: { add: jest.fn() },
       gaps: { noteUpload: jest.fn() },

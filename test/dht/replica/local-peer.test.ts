@@ -386,7 +386,7 @@ describe("a replica from memory", () => {
   });
 
   test.each(["stage", "write"])(
-    "fails after the timeout if the disk hangs in %s, and may then still be stored, but leaves no stage",
+    "is aborted after the timeout if the disk hangs in %s, together with its staged write",
     async (call) => {
       const { store, clock, backend } = setUp();
       const hanging = Promise.withResolvers<void>();
@@ -394,8 +394,7 @@ describe("a replica from memory", () => {
       backend.stage = async () => {
         const stage = await MemoryBackend.prototype.stage.call(backend);
         if (call === "stage") await hanging.promise;
-        const write = stage.write.bind(stage);
-        if (call === "write") stage.write = (chunk) => hanging.promise.then(() => write(chunk));
+        if (call === "write") stage.write = () => hanging.promise;
         stage.abort = async () => void aborted.push("stage");
         return stage;
       };
@@ -405,7 +404,7 @@ describe("a replica from memory", () => {
       hanging.resolve();
       await new Promise((later) => setImmediate(later));
       expect(aborted).toEqual(["stage"]);
-      expect(await backend.stat(KEY)).toMatchObject({ sizeBytes: SMALL.length });
+      expect(await backend.stat(KEY)).toBeNull();
     },
   );
 

@@ -1,7 +1,7 @@
 import { CaskError } from "../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { WHOLE_RANGE } from "../../../src/core/key-range.ts";
-import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
+import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
 import { type BlobBody, sourceOfBytes } from "../../../src/dht/peer/peer.ts";
 import { encodeFooter, FooterCheck } from "../../../src/dht/replica/footer.ts";
 import { LocalPeer } from "../../../src/dht/replica/local-peer.ts";
@@ -63,6 +63,7 @@ describe("staging", () => {
   test.each([
     ["a chunk", { chunks: streamOf(BYTES) }, false],
     ["the footer", { chunks: streamOf(BYTES) }, true],
+    ["a small body", { whole: async () => BYTES }, false],
   ])("removes its stage before it fails, if %s can't be written", async (_what, body, isFirstWritten) => {
     const { stage, upload } = setUp();
     if (isFirstWritten) stage.write.mockResolvedValueOnce(undefined);
@@ -82,19 +83,12 @@ describe("staging", () => {
     await Promise.all([stageInTime(KEY, { sizeBytes: 4, read }, options), clock.advance(20_000)]);
     expect(clock.pendingTimers).toBe(0);
     stage.write.mockImplementation(() => clock.sleep(5_001));
-    const source = { sizeBytes: 4, read: () => streamOf(BYTES) };
-    await Promise.all([expect(stageInTime(KEY, source, options)).rejects.toThrow("late"), clock.advance(5_001)]);
-    expect(stage.abort).toHaveBeenCalledTimes(1);
+    for (const source of [{ sizeBytes: 4, read: () => streamOf(BYTES) }, sourceOfBytes(BYTES)]) {
+      stage.abort.mockClear();
+      await Promise.all([expect(stageInTime(KEY, source, options)).rejects.toThrow("late"), clock.advance(5_001)]);
+      expect(stage.abort).toHaveBeenCalledTimes(1);
+    }
     expect(stage.write.mock.lastCall).toEqual([BYTES]);
-  });
-
-  test("a replica in a pooled buffer is stored from a copy, which outlasts the release", async () => {
-    const pooled = pooledBytes(new BufferPool(4, 1), BYTES);
-    const backend = { tryPutNew: slow("stored") };
-    const { stage } = await stageInTime(KEY, sourceOfBytes(pooled), stub({ backend }));
-    releaseBuffer(pooled);
-    await stage.commit(KEY);
-    expect(backend.tryPutNew).toHaveBeenCalledWith(KEY, BYTES);
   });
 });
 
@@ -227,7 +221,7 @@ describe("the local peer", () => {
     const receipt = await whileBlocked(backend.delete, put, () => expect(stage.commit).not.toHaveBeenCalled());
     expect(receipt.outcome).toBe("stored");
     expect(writes.begun).toHaveBeenCalled();
-    await whileBlocked(stage.abort, () => peer.put(KEY, { sizeBytes: BYTES.length, read: () => streamOf(BYTES) }));
+    await whileBlocked(stage.abort, put);
     expect([peer.activeCommits, await peer.has([KEY])]).toMatchObject([0, [{ verifiedAtMs: clock.wallMs() }]]);
     await peer.remove(KEY);
     expect(await peer.has([KEY])).toMatchObject([{ verifiedAtMs: null }]);

@@ -21,11 +21,6 @@ class SlowStage implements Pick<Stage, "write" | "abort" | "sizeBytes"> {
     return new Promise((resolve, reject) => this.waiting.push({ resolve, reject }));
   }
 
-  async commit(key: string): Promise<string> {
-    this.calls.push(`commit ${key}`);
-    return "known";
-  }
-
   async abort(): Promise<void> {
     this.calls.push("abort");
   }
@@ -136,22 +131,11 @@ describe("a body that arrives as a whole", () => {
     return { stage, staging };
   }
 
-  const KEY = keyOfBytes(BYTES);
-
-  test("is neither copied nor staged if the backend takes it as new", async () => {
-    const backend = { stage: jest.fn(), tryPutNew: jest.fn().mockResolvedValue("stored") };
-    const { key, stage } = await whole({ backend }).staging;
-    expect(await stage.commit(key)).toBe("stored");
-    expect(backend.tryPutNew.mock.lastCall[1]).toBe(BYTES);
-    expect(backend.stage).not.toHaveBeenCalled();
-  });
-
-  test("is otherwise staged by its commit, after the complete request was checked", async () => {
-    const { stage, staging } = whole({ expected: KEY });
-    const committing = (await staging).stage.commit(KEY);
+  test("is written after the complete request was checked", async () => {
+    const { stage, staging } = whole({ expected: keyOfBytes(BYTES) });
     await stage.finishOne();
-    expect(await committing).toBe("known");
-    expect(stage.calls).toEqual(["complete", "stage 9", "write all of it", "written", `commit ${KEY}`, "abort"]);
+    expect((await staging).key).toBe(keyOfBytes(BYTES));
+    expect(stage.calls).toEqual(["complete", "stage 9", "write all of it", "written"]);
   });
 
   test.each<[string, Options, object]>([
@@ -170,12 +154,19 @@ describe("a body that arrives as a whole", () => {
     expect(stage.calls.filter((call) => call !== "complete")).toEqual([]);
   });
 
+  test("is not copied if the backend adopts it", async () => {
+    const adopted = new SlowStage();
+    const backend = { stage: jest.fn(), tryAdopt: jest.fn().mockReturnValue(adopted) };
+    expect((await whole({ backend }).staging).stage).toBe(adopted);
+    expect(backend.tryAdopt.mock.lastCall[0]).toBe(BYTES);
+    expect(backend.stage).not.toHaveBeenCalled();
+  });
+
   test("aborts its staged write if that fails", async () => {
     const { stage, staging } = whole();
-    const failing = expect((await staging).stage.commit(KEY)).rejects.toThrow("EIO");
     await stage.finishOne(new Error("EIO"));
-    await failing;
-    expect(stage.calls.slice(-2)).toEqual(["failed", "abort"]);
+    await expect(staging).rejects.toThrow("EIO");
+    expect(stage.calls.at(-1)).toBe("abort");
   });
 });
 

@@ -3,7 +3,7 @@ import { CaskError, hasCode, messageOf } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import type { Random } from "../../../src/core/random.ts";
 import { leastReplicasOf } from "../../../src/dht/cluster/membership.ts";
-import type { Backend, CommitOutcome, Stage } from "../../../src/dht/storage/backend.ts";
+import type { Backend, FilledStage } from "../../../src/dht/storage/backend.ts";
 import { SeededRandom } from "../fakes/seeded-random.ts";
 import { type Detector, watchEachOther } from "./failure-detector.ts";
 import { FileClients } from "./file-clients.ts";
@@ -372,11 +372,10 @@ export class SimCluster {
         if (name === "stage") {
           return async (sizeHint?: number) => this.watchedStage(await target.stage(sizeHint), host, run);
         }
-        if (name === "tryPutNew") {
-          return (key: Key, bytes: Uint8Array) => {
-            const storing = target.tryPutNew?.(key, bytes);
-            storing?.catch(() => undefined); // the call below rejects, unless the node has died
-            return storing ? this.watchedCommit(key, () => storing, host, run) : null;
+        if (name === "tryAdopt") {
+          return (bytes: Uint8Array) => {
+            const stage = target.tryAdopt?.(bytes);
+            return stage ? this.watchedStage(stage, host, run) : null;
           };
         }
         if (name === "quarantine") {
@@ -388,19 +387,17 @@ export class SimCluster {
     });
   }
 
-  private watchedStage(stage: Stage, host: Host, run: NodeRun): Stage {
-    const commit = stage.commit.bind(stage);
-    stage.commit = (key: Key) => this.watchedCommit(key, () => commit(key), host, run);
-    return stage;
-  }
-
   /** A node that was started as read-only accepts no blobs. */
-  private async watchedCommit(key: Key, commit: () => Promise<CommitOutcome>, host: Host, run: NodeRun) {
-    const outcome = await run.through("disk.commit", commit);
-    if (outcome === "stored" && run.isAlive() && !run.settings.writeable) {
-      this.oracle.breach(`${host.uuid} accepted ${key} although it was started with CASK_WRITEABLE=false`);
-    }
-    return outcome;
+  private watchedStage<T extends FilledStage>(stage: T, host: Host, run: NodeRun): T {
+    const commit = stage.commit.bind(stage);
+    stage.commit = async (key: Key) => {
+      const outcome = await run.through("disk.commit", () => commit(key));
+      if (outcome === "stored" && run.isAlive() && !run.settings.writeable) {
+        this.oracle.breach(`${host.uuid} accepted ${key} although it was started with CASK_WRITEABLE=false`);
+      }
+      return outcome;
+    };
+    return stage;
   }
 
   // ---- clients ----

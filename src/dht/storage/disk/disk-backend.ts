@@ -6,9 +6,20 @@ import { CaskError, hasCode } from "../../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../../core/key.ts";
 import { type KeyRange, WHOLE_RANGE } from "../../../core/key-range.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../../core/limits.ts";
+import { isPooled } from "../../../core/memory/buffer-pool.ts";
 import { InFlight } from "../../../core/memory/in-flight.ts";
 import { copyRoomOf, segmentBytesOf, type VolumeSpace } from "../../../core/space-policy.ts";
-import type { Backend, CommitOutcome, Generation, Space, Stage, Stat, StoredBlob, WholeReplica } from "../backend.ts";
+import type {
+  Backend,
+  CommitOutcome,
+  FilledStage,
+  Generation,
+  Space,
+  Stage,
+  Stat,
+  StoredBlob,
+  WholeReplica,
+} from "../backend.ts";
 import { commitOver, compare } from "../fs/commit-rule.ts";
 import { SEGMENTS_FORMAT } from "../fs/layout.ts";
 import { readPooled } from "../fs/read-range.ts";
@@ -20,6 +31,7 @@ import { BlobIndex } from "../segments/blob-index.ts";
 import { type Compacted, Compaction } from "../segments/compaction.ts";
 import { generationOfRecord, type RecordLocation } from "../segments/record-format.ts";
 import { Segments } from "../segments/segments.ts";
+import { AdoptedBytes } from "./adopted-bytes.ts";
 import { BALLAST_STEP_BYTES } from "./ballast.ts";
 import { emptiedFiles } from "./emptied-files.ts";
 import { FileStore, type FileStoreOptions } from "./file-store.ts";
@@ -142,12 +154,9 @@ export class DiskBackend implements Backend {
     return this.disk.staging.begin((key, staged) => this.commit(key, staged), isSmall ? undefined : sizeHint);
   }
 
-  tryPutNew(key: Key, bytes: Uint8Array): Promise<"stored"> | null {
-    // A running change of the key may be about to store it.
-    const isAbsent = !this.mutex.isBusy(key) && !this.segments.find(key) && this.isNoFile(key);
-    if (!isAbsent || !this.isForSegments(bytes.length)) return null;
-    // A segment that hangs keeps the bytes after their request has failed. Beyond the budget, they go to files.
-    return this.disk.stageBudget.tryTake(bytes.length) ? this.putNew(key, bytes) : null;
+  tryAdopt(bytes: Uint8Array): FilledStage | null {
+    if (this.closed || !this.isForSegments(bytes.length) || isPooled(bytes)) return null;
+    return AdoptedBytes.tryAdopt(bytes, this.disk.stageBudget, (key, held) => this.commitAdopted(key, held));
   }
 
   async get(key: Key): Promise<StoredBlob | null> {
@@ -293,15 +302,27 @@ export class DiskBackend implements Backend {
     return segmentBlobMaxBytes > 0 && sizeBytes <= segmentBlobMaxBytes;
   }
 
-  private async putNew(key: Key, bytes: Uint8Array): Promise<"stored"> {
+  /** Bytes that must be compared with a replica, or may replace a file, get an ordinary stage after all. */
+  private async commitAdopted(key: Key, bytes: Uint8Array): Promise<CommitOutcome> {
+    // A running change of the key may be about to store it.
+    const isAbsent = !this.mutex.isBusy(key) && !this.segments.find(key) && this.isNoFile(key);
+    if (!isAbsent) return this.commitCopy(key, bytes);
     try {
       await this.change(key, () => this.segments.store(key, bytes, null));
       return "stored";
     } catch (error) {
       if (hasCode(error, "NO_SPACE")) this.hiddenLimit.noteFailedWrite();
       throw error;
+    }
+  }
+
+  private async commitCopy(key: Key, bytes: Uint8Array): Promise<CommitOutcome> {
+    const stage = await this.stage(bytes.length);
+    try {
+      await stage.write(bytes);
+      return await stage.commit(key);
     } finally {
-      this.disk.stageBudget.give(bytes.length);
+      void stage.abort(); // a hanging disk must not fail a replica that is durable
     }
   }
 

@@ -205,19 +205,16 @@ test("refuses a batch while it accepts no blobs, and a deleted blob before its b
   expect((await local(`${KEY}/`, { method: "PUT", body: "other bytes" })).status).toBe(410);
 });
 
-/** Too large to stay in memory. */
-const STAGED = Buffer.alloc(100_000);
-
 test.each([
   ["POST", ""],
-  ["PUT", `${keyOfBytes(STAGED)}/`],
+  ["PUT", `${KEY}/`],
 ])("a %s that can't be stored fails, and its stage is removed", async (method, path) => {
   let abort: unknown;
   jest.spyOn(store, "put").mockImplementation(async (_key, stage) => {
     abort = jest.spyOn(stub<{ abort(): void }>(stage), "abort");
     throw new CaskError("NO_SPACE", "");
   });
-  expect((await local(path, { method, body: STAGED })).status).toBe(507);
+  expect((await local(path, { method, body: BYTES })).status).toBe(507);
   expect(abort).toHaveBeenCalledTimes(1);
 });
 
