@@ -414,7 +414,7 @@ export class LocalPeer implements Peer {
     if (isStage(source)) return writes.durable(this.commitStage(key, source, purpose), source.sizeBytes);
     const late = () => this.late(LOCAL_READ_TIMEOUT_MS);
     using _transit = this.inTransit.begin(key, purpose);
-    const stage = await stageInTime(key, source, { backend, clock, late, whose: `storage of node ${this.uuid}` });
+    const { stage } = await stageInTime(key, source, { backend, clock, late, whose: `storage of node ${this.uuid}` });
     const commit = this.commitStage(key, stage, purpose).finally(() => stage.abort());
     return await writes.durable(commit, source.sizeBytes);
   }

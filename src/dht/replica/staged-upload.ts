@@ -242,20 +242,20 @@ export interface StageInTimeOptions {
 }
 
 /** Limits the time that the disk may take for each chunk. The source must limit its own. */
-export async function stageInTime(key: Key, source: BlobSource, options: StageInTimeOptions): Promise<FilledStage> {
+export async function stageInTime(key: Key, source: BlobSource, options: StageInTimeOptions): Promise<StagedUpload> {
   const { backend, clock, late, whose } = options;
   const bytes = source.inMemory?.();
   if (bytes) assertKey(key, keyOfBytes(bytes));
   const adopted = bytes && backend.tryAdopt?.(bytes);
-  if (adopted) return adopted;
+  if (adopted) return { key, hasFooter: endsWithFooter(bytes), stage: adopted };
 
   using stall = new IdleTimeout(clock, LOCAL_READ_TIMEOUT_MS, late);
-  const staging = bytes ? stageCopy(bytes, backend) : stageSource(key, source, { backend, stall });
+  const staging = bytes ? stageBytes(key, bytes, backend) : stageSource(key, source, { backend, stall });
   try {
     return await abortable(staging, stall.signal);
   } catch (error) {
     // the caller gave up, so only release its resources
-    staging.then((stage) => stage.abort()).catch(() => undefined);
+    staging.then(({ stage }) => stage.abort()).catch(() => undefined);
     throw asCaskError(error, "STORAGE_FAILED", whose);
   }
 }
@@ -264,7 +264,7 @@ async function stageSource(
   key: Key,
   source: BlobSource,
   { backend, stall }: { readonly backend: StagingBackend; readonly stall: IdleTimeout },
-): Promise<FilledStage> {
+): Promise<StagedUpload> {
   async function* timed(): AsyncGenerator<Uint8Array> {
     stall.pause();
     for await (const chunk of source.read()) {
@@ -274,7 +274,7 @@ async function stageSource(
     }
     stall.progress();
   }
-  const { stage } = await stageUpload({
+  return stageUpload({
     chunks: timed(),
     backend,
     maxBytes: source.sizeBytes,
@@ -282,7 +282,6 @@ async function stageSource(
     expected: key,
     complete: async () => undefined,
   });
-  return stage;
 }
 
 /** True for an upload that this node has received and hashed. */

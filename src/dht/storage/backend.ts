@@ -139,8 +139,8 @@ export interface Backend {
   /** Starts an upload. Rejects with NO_SPACE if `sizeHint` bytes cannot fit. */
   stage(sizeHint?: number): Promise<Stage>;
   /**
-   * Takes the bytes of a small blob as a stage, which saves a copy. Null: call `stage`. The bytes must never change or
-   * be freed, because a write that has timed out may still store them.
+   * Takes the bytes of a small blob as a stage, which is cheaper than writing one. Null: call `stage`. Unless they are
+   * pooled, the bytes must never change or be freed, because a write that has timed out may still store them.
    */
   tryAdopt?(bytes: Uint8Array): FilledStage | null;
   get(key: Key): Promise<StoredBlob | null>;

@@ -2,16 +2,23 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { SystemClock } from "../../../src/core/async/clock.ts";
 import { CaskError } from "../../../src/core/errors.ts";
-import { keyOfBytes } from "../../../src/core/key.ts";
-import { BufferPool } from "../../../src/core/memory/buffer-pool.ts";
+import { type Key, keyOfBytes } from "../../../src/core/key.ts";
+import { MIB } from "../../../src/core/limits.ts";
+import { silentLogger } from "../../../src/core/log.ts";
+import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../../src/core/memory/byte-budget.ts";
+import { sourceOfBytes } from "../../../src/dht/peer/peer.ts";
+import { LocalPeer } from "../../../src/dht/replica/local-peer.ts";
+import { receiveUpload } from "../../../src/dht/replica/staged-upload.ts";
+import { WriteState } from "../../../src/dht/replica/write-state.ts";
 import type { FilledStage } from "../../../src/dht/storage/backend.ts";
 import { HiddenLimit } from "../../../src/dht/storage/disk/hidden-limit.ts";
 import { systemFiles } from "../../../src/dht/storage/fs/file-system.ts";
 import { Layout } from "../../../src/dht/storage/fs/layout.ts";
 import { Inventory } from "../../../src/dht/storage/inventory.ts";
 import { Segments } from "../../../src/dht/storage/segments/segments.ts";
-import { unwired } from "../../support/fakes/unwired.ts";
+import { stub } from "../../support/fakes/stub.ts";
+import { IDLE, unwired } from "../../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
 import { pooledBytes } from "../../support/storage/pooled-bytes.ts";
 import { bytesOf, collect, fetchBlob, storeBlob } from "../../support/storage/store-blob.ts";
@@ -22,9 +29,10 @@ const KEY = keyOfBytes(BYTES);
 const folders = new TemporaryFolders();
 let root: string;
 let backend: Inventory;
+let stageBudget: ByteBudget;
 
 async function open(options = {}, { isListed = true } = {}) {
-  const inner = await openWithSegments(root, systemFiles, new SystemClock(), options);
+  const inner = await openWithSegments(root, systemFiles, new SystemClock(), { stageBudget, ...options });
   backend = new Inventory({ ...unwired().inventory, inner, known: inner.known });
   if (isListed) await backend.load();
 }
@@ -38,10 +46,12 @@ function store(bytes = BYTES, key = keyOfBytes(bytes)) {
 
 beforeEach(async () => {
   root = await folders.make();
+  stageBudget = new ByteBudget(MIB);
 });
-afterEach(() => {
+afterEach(async () => {
   jest.restoreAllMocks();
-  return backend.close();
+  await backend.close();
+  expect(stageBudget.freeBytes).toBe(stageBudget.maxBytes);
 });
 afterAll(() => folders.removeAll());
 
@@ -50,8 +60,10 @@ test.each([0, 100, 256 * 1024])(
   async (size) => {
     const bytes = bytesOf(size);
     await open();
-    expect(await collect(adopt(bytes).read())).toEqual(bytes);
-    expect(await store(bytes)).toBe("stored");
+    const stage = adopt(bytes);
+    expect(await stage.commit(keyOfBytes(bytes))).toBe("stored");
+    expect(await collect(stage.read())).toEqual(bytes);
+    await stage.abort();
     expect([backend.lacks(keyOfBytes(bytes)), backend.added]).toEqual([false, { count: 1, bytes: size }]);
     await backend.close();
     await open();
@@ -67,28 +79,62 @@ test("other bytes are compared with a replica that is there, or is just being st
   expect(await fetchBlob(backend, KEY)).toEqual(BYTES);
 });
 
-test.each([true, false])("a damaged file of the same key is replaced (files listed: %s)", async (isListed) => {
+test("a damaged file of the same key is replaced", async () => {
   await (await openWithSegments(root)).close();
   const path = new Layout(root).blob(KEY);
   await mkdir(dirname(path), { recursive: true });
   await writeFile(path, "damaged");
-  await open({}, { isListed });
+  await open();
   expect(await store()).toBe("replaced");
   expect(await fetchBlob(backend, KEY)).toEqual(BYTES);
 });
 
 test.each([
   ["are too large for a segment", {}, () => bytesOf(300_000)],
-  ["are pooled", {}, () => pooledBytes(new BufferPool(100, 1), BYTES)],
   ["would need a segment although these are off", { segmentBlobMaxBytes: 0 }, () => BYTES],
 ])("no bytes are adopted that %s", async (_why, options, bytes) => {
   await open(options);
   expect(backend.tryAdopt(bytes())).toBeNull();
 });
 
+test("no bytes are adopted before the files are listed", async () => {
+  await open({}, { isListed: false });
+  expect(backend.tryAdopt(BYTES)).toBeNull();
+});
+
+test("only a slice or a pooled buffer is copied, so that no more is kept than is charged", async () => {
+  await open();
+  const whole = Buffer.alloc(100_000);
+  const pooled = pooledBytes(new BufferPool(100, 1), BYTES);
+  const stages = [whole, whole.subarray(0, 100), pooled].map((bytes) => adopt(bytes));
+  releaseBuffer(pooled);
+  expect(stages[0]?.inMemory?.()).toBe(whole);
+  expect(stages[1]?.inMemory?.()?.buffer.byteLength).toBe(100);
+  expect(stages[2]?.inMemory?.()).toEqual(BYTES);
+  for (const stage of stages) await stage.abort();
+});
+
+test("uploads and replicas give their memory back, whether they are stored, known or refused", async () => {
+  await open();
+  const clock = new SystemClock();
+  const log = silentLogger();
+  const writes = new WriteState(stub({ ...IDLE.writes, backend, writeable: true, keepFreeBytes: 0, clock, log }));
+  const peer = new LocalPeer(stub({ ...IDLE.localPeer, backend, writes, clock, log }));
+  const adopted = jest.spyOn(backend, "tryAdopt");
+  async function upload(bytes: Buffer, key: Key) {
+    const body = { whole: async () => bytes, sizeBytes: undefined, expected: undefined, complete: jest.fn() };
+    using received = await receiveUpload({ ...body, backend, maxBytes: MIB });
+    return await peer.put(key, (await received.seal()).stage);
+  }
+  expect(await peer.put(KEY, sourceOfBytes(BYTES))).toMatchObject({ outcome: "stored" });
+  expect(await upload(BYTES, KEY)).toMatchObject({ outcome: "known" });
+  await expect(upload(bytesOf(100, 2), KEY)).rejects.toMatchObject({ code: "KEY_COLLISION" });
+  expect(adopted.mock.results.map(({ value }) => value?.sizeBytes)).toEqual([100, 100, 100]);
+});
+
 test("bytes that wait for a hanging segment use up the memory of stages, and further blobs become files", async () => {
-  const stageBudget = new ByteBudget(6_000);
-  await open({ stageBudget });
+  stageBudget = new ByteBudget(6_000);
+  await open();
   const hanging = Promise.withResolvers<void>();
   jest.spyOn(Segments.prototype, "store").mockReturnValue(hanging.promise);
   const stage = adopt();
@@ -98,7 +144,6 @@ test("bytes that wait for a hanging segment use up the memory of stages, and fur
   expect(backend.tryAdopt(bytesOf(100, 3))).toBeNull();
   hanging.resolve();
   await Promise.all([aborting, stage.abort()]);
-  expect(stageBudget.freeBytes).toBe(6_000);
 });
 
 test("nothing is stored after an abort, or once the backend is closed", async () => {
@@ -110,6 +155,7 @@ test("nothing is stored after an abort, or once the backend is closed", async ()
   const late = adopt();
   await backend.close();
   await expect(late.commit(KEY)).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  await late.abort();
   await open();
   expect(await backend.stat(KEY)).toBeNull();
 });

@@ -1,6 +1,7 @@
 import { CaskError } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import { KIB } from "../../../core/limits.ts";
+import { inOwnMemory } from "../../../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../../../core/memory/byte-budget.ts";
 import type { CommitOutcome, FilledStage } from "../backend.ts";
 
@@ -10,8 +11,9 @@ const CHARGED_MIN_BYTES = 4 * KIB;
 type Commit = (key: Key, bytes: Uint8Array) => Promise<CommitOutcome>;
 
 /**
- * A stage that is nothing but the bytes of a small blob, as its caller has them. They count towards the memory of
- * stages until their write has ended, because a segment that hangs keeps them after their request has failed.
+ * A stage that is nothing but the bytes of a small blob, which are copied only if they are pooled or a slice. They
+ * count towards the memory of stages until their write has ended, because a segment that hangs keeps them after their
+ * request has failed.
  */
 export class AdoptedBytes implements FilledStage {
   readonly sizeBytes: number;
@@ -23,7 +25,7 @@ export class AdoptedBytes implements FilledStage {
 
   private constructor(bytes: Uint8Array, budget: ByteBudget, store: Commit) {
     this.sizeBytes = bytes.length;
-    this.bytes = bytes;
+    this.bytes = inOwnMemory(bytes);
     this.budget = budget;
     this.store = store;
   }
@@ -42,6 +44,7 @@ export class AdoptedBytes implements FilledStage {
   }
 
   async commit(key: Key): Promise<CommitOutcome> {
+    if (this.committing) throw ended();
     this.committing = this.store(key, this.held());
     return this.committing;
   }
@@ -54,9 +57,13 @@ export class AdoptedBytes implements FilledStage {
   }
 
   private held(): Uint8Array {
-    if (!this.bytes) throw new CaskError("STORAGE_FAILED", "the staged upload was discarded");
+    if (!this.bytes) throw ended();
     return this.bytes;
   }
+}
+
+function ended(): CaskError {
+  return new CaskError("STORAGE_FAILED", "the staged upload was committed or discarded");
 }
 
 function chargeFor(sizeBytes: number): number {

@@ -6,7 +6,6 @@ import { CaskError, hasCode } from "../../../core/errors.ts";
 import { type Key, keyOfBytes } from "../../../core/key.ts";
 import { type KeyRange, WHOLE_RANGE } from "../../../core/key-range.ts";
 import { WHOLE_BLOB_MAX_BYTES } from "../../../core/limits.ts";
-import { isPooled } from "../../../core/memory/buffer-pool.ts";
 import { InFlight } from "../../../core/memory/in-flight.ts";
 import { copyRoomOf, segmentBytesOf, type VolumeSpace } from "../../../core/space-policy.ts";
 import type {
@@ -155,7 +154,8 @@ export class DiskBackend implements Backend {
   }
 
   tryAdopt(bytes: Uint8Array): FilledStage | null {
-    if (this.closed || !this.isForSegments(bytes.length) || isPooled(bytes)) return null;
+    // Until all files are listed, each commit would need a copy.
+    if (this.closed || !this.allFilesListed || !this.isForSegments(bytes.length)) return null;
     return AdoptedBytes.tryAdopt(bytes, this.disk.stageBudget, (key, held) => this.commitAdopted(key, held));
   }
 
