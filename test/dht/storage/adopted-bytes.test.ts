@@ -62,6 +62,7 @@ test.each([0, 100, 256 * 1024])(
     await open();
     const stage = adopt(bytes);
     expect(await stage.commit(keyOfBytes(bytes))).toBe("stored");
+    await expect(stage.commit(keyOfBytes(bytes))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
     expect(await collect(stage.read())).toEqual(bytes);
     await stage.abort();
     expect([backend.lacks(keyOfBytes(bytes)), backend.added]).toEqual([false, { count: 1, bytes: size }]);

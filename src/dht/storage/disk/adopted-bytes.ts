@@ -5,7 +5,7 @@ import { inOwnMemory } from "../../../core/memory/buffer-pool.ts";
 import type { ByteBudget } from "../../../core/memory/byte-budget.ts";
 import type { CommitOutcome, FilledStage } from "../backend.ts";
 
-/** While a tiny blob waits, its promises and locks take about this much. */
+/** The least that any stage is charged, because a tiny blob that waits also holds promises and locks. */
 const CHARGED_MIN_BYTES = 4 * KIB;
 
 type Commit = (key: Key, bytes: Uint8Array) => Promise<CommitOutcome>;

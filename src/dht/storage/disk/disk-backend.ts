@@ -154,7 +154,7 @@ export class DiskBackend implements Backend {
   }
 
   tryAdopt(bytes: Uint8Array): FilledStage | null {
-    // Until all files are listed, each commit would need a copy.
+    // Until all files are listed, no key is certainly new, so each commit would need an ordinary stage anyway.
     if (this.closed || !this.allFilesListed || !this.isForSegments(bytes.length)) return null;
     return AdoptedBytes.tryAdopt(bytes, this.disk.stageBudget, (key, held) => this.commitAdopted(key, held));
   }
