@@ -4,7 +4,7 @@
  * nginx if it is installed. The servers take turns within each round, so compare only ratios of one
  * run, not figures of two runs. Uploads are also compared with the speed of the disk. wrk generates
  * the load, and curl that of large uploads. `--main` is the built node, and each `--against` adds
- * another build of it. The rows of apis.ts follow.
+ * another build of it. The rows of replicated.ts and apis.ts follow.
  */
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -35,7 +35,7 @@ type SetName = keyof typeof SETS;
  */
 type Work = { readonly name: string; readonly what: string; readonly connections: number } & (
   | { readonly get: SetName; readonly home: "warm" | "cold" | "far" }
-  | { readonly post: number; readonly home: "warm" | "three"; readonly isForm?: true }
+  | { readonly post: number; readonly home: "warm"; readonly isForm?: true }
 );
 
 const WORKS: readonly Work[] = [
@@ -53,8 +53,6 @@ const WORKS: readonly Work[] = [
   { name: "form4k", what: "POST 4 KiB as a form", connections: 64, post: 4_096, home: "warm", isForm: true },
   { name: "form64k", what: "POST 64 KiB as a form", connections: 32, post: 65_536, home: "warm", isForm: true },
   { name: "form1m", what: "POST 1 MiB as a form", connections: 8, post: 2 ** 20, home: "warm", isForm: true },
-  { name: "put4k3", what: "POST 4 KiB, three replicas on three nodes", connections: 64, post: 4_096, home: "three" },
-  { name: "put1m3", what: "POST 1 MiB, three replicas on three nodes", connections: 8, post: 2 ** 20, home: "three" },
 ];
 
 interface Blob {
@@ -83,7 +81,7 @@ try {
   const references = [await started(startControl(files))];
   if (hasNginx()) references.push(await started(startNginx(folder, files)));
   const builds = buildsIn(folder);
-  for (const home of ["warm", "cold", "far", "three"] as const) {
+  for (const home of ["warm", "cold", "far"] as const) {
     const here = works.filter((work) => work.home === home);
     if (here.length > 0) await measure(here, builds, references);
   }
@@ -91,6 +89,7 @@ try {
   await Promise.all(running.map((server) => server.stop()));
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }
+await import("./replicated.ts");
 await import("./apis.ts");
 
 type Build = Parameters<typeof startNode>[0];
@@ -113,10 +112,7 @@ async function startHome(home: Work["home"], build: Build): Promise<readonly Ser
   if (home === "warm") return [await started(startNode(build))];
   if (home === "cold") return [await started(startNode({ ...build, settings: small }))];
   const one = { ...small, CASK_REPLICATION: "1", CASK_MAX_REPLICATION: "1" };
-  const servers = await startNodes(
-    { ...build, settings: home === "far" ? one : { ...build.settings, CASK_REPLICATION: "3" } },
-    3,
-  );
+  const servers = await startNodes({ ...build, settings: one }, 3);
   running.push(...servers);
   return servers;
 }

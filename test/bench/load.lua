@@ -1,9 +1,11 @@
 -- What wrk sends: GET of the paths in a file, one after the other, or POST of bodies of which no two are the same.
--- Arguments: get FILE | post BYTES SEED | form BYTES SEED | heads BYTES SEED FILE
+-- Arguments: get FILE | post BYTES SEED | form BYTES SEED ROUND [VOLUME…] | heads BYTES SEED FILE
 -- With `heads`, each line of the file is the head of a request, with tabs for its line ends.
+-- With volumes, each form goes to a new file id of SeaweedFS, which begins with the number of the round.
 local requests, body, seed = {}, nil, nil
 local boundary = "------------------------d74496d66958873e"
 local before, after = "", ""
+local round, volumes = nil, {}
 local sent = 0
 
 function init(args)
@@ -27,6 +29,7 @@ function init(args)
       before = "--" .. boundary .. '\r\nContent-Disposition: form-data; name="file"; filename="photo.png"\r\n' ..
         "Content-Type: application/octet-stream\r\n\r\n"
       after = "\r\n--" .. boundary .. "--\r\n"
+      round, volumes = tonumber(args[4]), { unpack(args, 5) }
     end
   end
 end
@@ -36,7 +39,9 @@ function request()
   if body == nil then return requests[(sent - 1) % #requests + 1] end
   local unique = string.format("%-20.20s%012d", seed, sent)
   if #requests > 0 then return requests[(sent - 1) % #requests + 1] .. unique .. body end
-  return wrk.format("POST", "/", wrk.headers, before .. unique .. body .. after)
+  local path = "/"
+  if #volumes > 0 then path = string.format("/%s,%02x%08x1234abcd?fsync=true", volumes[sent % #volumes + 1], round, sent) end
+  return wrk.format("POST", path, wrk.headers, before .. unique .. body .. after)
 end
 
 function done(summary, latency, _)

@@ -10,10 +10,14 @@ const { values: options } = parseArgs({
     seconds: { type: "string", default: "2" },
     /** V8 compiles code for some seconds in each thread. */
     "warm-up": { type: "string", default: "5" },
+    seed: { type: "string", default: String(Date.now() % 1_000) },
     main: { type: "string", default: "dist/main.js" },
     against: { type: "string", multiple: true, default: [] },
   },
 });
+
+/** For rows that draw their sizes. */
+export const SEED = Number(options.seed);
 
 export interface Row {
   readonly name: string;

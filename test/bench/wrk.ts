@@ -27,7 +27,9 @@ export interface Head {
 export type Load =
   | { readonly kind: "heads"; readonly heads: readonly Head[]; readonly bytes: number }
   | { readonly kind: "get"; readonly paths: readonly string[] }
-  | { readonly kind: "post" | "form"; readonly bytes: number };
+  | { readonly kind: "post"; readonly bytes: number }
+  /** With `volumes`, the forms go to these volumes of SeaweedFS. */
+  | { readonly kind: "form"; readonly bytes: number; readonly volumes?: readonly number[] | undefined };
 
 export interface WrkOptions {
   readonly url: string;
@@ -65,7 +67,9 @@ function argumentsOf(load: Load, folder: string): string[] {
     return ["get", file];
   }
   if (load.kind === "heads") writeFileSync(file, load.heads.map((head) => lineOf(head, load.bytes)).join("\n"));
-  return [load.kind, String(load.bytes), `${process.pid} ${++uploads}`, file];
+  const common = [load.kind, String(load.bytes), `${process.pid} ${++uploads}`];
+  if (load.kind === "form") return [...common, String(uploads), ...(load.volumes ?? []).map(String)];
+  return [...common, file];
 }
 
 function lineOf({ method, path, headers }: Head, bytes: number): string {
