@@ -1,11 +1,8 @@
 import type { CleanedEnv, CleanedEnvAccessors } from "envalid";
-import { KIB } from "../core/limits.ts";
+import { KIB, PACKED_BLOB_MAX_BYTES } from "../core/limits.ts";
 import { allInterfaces } from "../core/system/addresses.ts";
 import { DEFAULT_POINTS } from "../dht/placement/ring.ts";
 import * as v from "./validators.ts";
-
-/** Larger blobs are always files, whatever the setting. */
-const SEGMENT_THRESHOLD_MAX_BYTES = 512 * KIB;
 
 /** Catches a number whose unit was forgotten. */
 const MEMORY_MIN_BYTES = 1_024 * KIB;
@@ -459,9 +456,9 @@ export const SETTINGS = {
   }),
   CASK_SEGMENT_THRESHOLD: v.bytes(
     0,
-    SEGMENT_THRESHOLD_MAX_BYTES,
+    PACKED_BLOB_MAX_BYTES,
   )({
-    default: "256KiB",
+    default: "512KiB",
     example: "64KiB",
     desc: "Blobs up to this size are packed into segment files; 0 turns this off",
   }),

@@ -20,15 +20,16 @@ export const READ_CHUNK_BYTES = 64 * KIB;
 export const READ_BLOCK_BYTES = 256 * KIB;
 /** Readers of large blobs use buffers of this size while their total is within the memory budget. */
 export const READ_LARGE_CHUNK_BYTES = MIB;
-/** Large uploads are collected in a pool of buffers of this size. */
-export const UPLOAD_BUFFER_BYTES = WHOLE_BLOB_MAX_BYTES;
 /** Free space is checked after this much was written, counting all small uploads together. */
 export const SPACE_CHECK_EVERY_BYTES = 8 * MIB;
 
-/** Blobs up to this size may share a request to another node. */
-export const BATCHED_BLOB_MAX_BYTES = 16 * KIB;
+/** The request for such a blob costs more than its bytes do. So reads share one too, and none waits for larger blobs. */
+export const TINY_BLOB_MAX_BYTES = 16 * KIB;
+/** Blobs up to this size are sent to other nodes in batches, and by default stored in segments. */
+export const PACKED_BLOB_MAX_BYTES = 512 * KIB;
+/** One request to another node. Nodes of 0.11.0 refuse more. */
 export const BATCH_MAX_COUNT = 64;
-export const BATCH_MAX_BYTES = 512 * KIB;
+export const BATCH_MAX_BYTES = PACKED_BLOB_MAX_BYTES;
 /** Time to connect to a peer. */
 export const PEER_CONNECT_TIMEOUT_MS = 1_000;
 /** Time limit for requests that need almost no disk access. */

@@ -23,7 +23,7 @@ export function numberedBlob(i: number, bytes: number): Buffer {
 export async function fillFolder(root: string, { count, bytes, say }: FillOptions): Promise<void> {
   const clock = new SystemClock();
   const compactionRate = new RateLimit(Number.POSITIVE_INFINITY, clock);
-  const kind = { segmentBlobMaxBytes: 256 * 1024, compactionRate, clock };
+  const kind = { segmentBlobMaxBytes: 512 * 1024, compactionRate, clock };
   const backend = await DiskBackend.open({ root, random: new SystemRandom(), onNotice: say, ...kind });
   for await (const _key of backend.keys()); // lists the files, of which there are none
   let next = 0;

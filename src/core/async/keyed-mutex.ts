@@ -1,27 +1,28 @@
 /** Serialises work on the same key, in call order. Work on different keys runs in parallel. */
 export class KeyedMutex {
-  private readonly tails = new Map<string, Promise<void>>();
+  /** For each key whose work is running, the functions that let the next ones begin. */
+  private readonly queues = new Map<string, Array<() => void>>();
 
   get size(): number {
-    return this.tails.size;
+    return this.queues.size;
   }
 
   isBusy(key: string): boolean {
-    return this.tails.has(key);
+    return this.queues.has(key);
   }
 
+  /** If the key is free, the work begins before this returns. */
   async run<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const before = this.tails.get(key) ?? Promise.resolve();
-    const result = before.then(work);
-    const tail = result.then(
-      () => undefined,
-      () => undefined, // the caller gets the rejection through `result`
-    );
-    this.tails.set(key, tail);
+    const busy = this.queues.get(key);
+    const queue = busy ?? [];
+    if (busy) await new Promise<void>((begin) => busy.push(begin));
+    else this.queues.set(key, queue);
     try {
-      return await result;
+      return await work();
     } finally {
-      if (this.tails.get(key) === tail) this.tails.delete(key);
+      const beginNext = queue.shift();
+      if (beginNext) beginNext();
+      else this.queues.delete(key);
     }
   }
 }

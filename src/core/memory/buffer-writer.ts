@@ -16,7 +16,7 @@ export class BufferWriter {
   #length = 0;
   readonly #owner: MemoryOwner | undefined;
 
-  /** Only pools call the constructor. Other code calls `allocate` or `BufferPool.take`. */
+  /** Only pools and stages call the constructor. Other code calls `allocate` or `BufferPool.take`. */
   constructor(memory: Buffer, owner?: MemoryOwner) {
     this.capacity = memory.length;
     this.#memory = memory;

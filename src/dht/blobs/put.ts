@@ -39,7 +39,7 @@ export interface PutResult extends Replicated {
 }
 
 export interface PutOptions extends AdmissionOptions, ReplicationServices {
-  readonly backend: Pick<Backend, "stage" | "tryAdopt" | "store">;
+  readonly backend: Pick<Backend, "stage" | "tryStageSmall" | "store">;
   readonly cache: Pick<BlobCache, "takes" | "put">;
   readonly maxUploadBytes: number;
   /** Sees each successful upload before its client does. */

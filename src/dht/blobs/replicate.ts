@@ -1,7 +1,7 @@
 import { type Clock, withGrace } from "../../core/async/clock.ts";
 import { CaskError, type ErrorCode, hasCode, messageOf, withAddress } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { BATCHED_BLOB_MAX_BYTES, PEER_SYNC_MIN_BYTES_PER_MS } from "../../core/limits.ts";
+import { PEER_SYNC_MIN_BYTES_PER_MS, TINY_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
 import type { SlowPeers, Timing } from "../cluster/slow-peers.ts";
 import type { BlobSource, PutReceipt } from "../peer/peer.ts";
@@ -219,7 +219,7 @@ class Copying {
   private compareNodes(): void {
     if (this.running.size < 3) return; // no node could be slower than the majority
     const { upload, view } = this.options;
-    const kind = upload.stage.sizeBytes <= BATCHED_BLOB_MAX_BYTES ? "small replica" : "large replica";
+    const kind = upload.stage.sizeBytes <= TINY_BLOB_MAX_BYTES ? "small replica" : "large replica";
     this.services.slowPeers?.compare(kind, view.self, () => [...this.running.keys()]);
   }
 

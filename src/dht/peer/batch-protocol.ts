@@ -1,6 +1,6 @@
 import { CaskError } from "../../core/errors.ts";
 import { KEY_BYTES, type Key, readKey, writeKey } from "../../core/key.ts";
-import { BATCH_MAX_BYTES, BATCH_MAX_COUNT, BATCHED_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { BATCH_MAX_BYTES, BATCH_MAX_COUNT, TINY_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import type { PutReceipt } from "./peer.ts";
 import { fieldsOf, type Json } from "./protocol.ts";
 
@@ -46,7 +46,7 @@ export function decodeBatch(body: Buffer): BatchItem[] {
 export const BATCH_BODY_MAX_BYTES = BATCH_MAX_BYTES + BATCH_MAX_COUNT * HEAD_BYTES;
 
 export const ASKED_MAX_BYTES = BATCH_MAX_COUNT * KEY_BYTES;
-export const COPIES_MAX_BYTES = BATCH_MAX_COUNT * (4 + BATCHED_BLOB_MAX_BYTES);
+export const COPIES_MAX_BYTES = BATCH_MAX_COUNT * (4 + TINY_BLOB_MAX_BYTES);
 /** In place of a size: no statement about this blob, request it on its own. */
 const ASK_ALONE = 0xffff_ffff;
 

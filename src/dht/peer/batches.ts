@@ -1,26 +1,38 @@
-import { abortable } from "../../core/async/deadlines.ts";
+import type { Clock } from "../../core/async/clock.ts";
 import { type CaskError, hasCode } from "../../core/errors.ts";
 import { BATCH_MAX_BYTES, BATCH_MAX_COUNT } from "../../core/limits.ts";
 
-export const BATCHES_CONCURRENCY = 4;
+export interface Batch<Item> {
+  readonly sizeBytes: number;
+  /**
+   * Returns the items whose callers still wait, which may be none. A caller that has given up may have freed its item,
+   * so they must be encoded at once.
+   */
+  readonly take: () => readonly Item[];
+}
 
 export interface BatchesOptions<Item, Result> {
-  /** Sends items together. Resolves with a result or error for each, or rejects for all. */
-  readonly send: (items: readonly Item[]) => Promise<ReadonlyArray<Result | CaskError>>;
+  /** Sends items together. Resolves with a result or error for each that it has taken, or rejects for all. */
+  readonly send: (batch: Batch<Item>) => Promise<ReadonlyArray<Result | CaskError>>;
   readonly bytesOf: (item: Item) => number;
   /** While batches have at most this many items, as many may run at once. */
   readonly fewCount: number;
+  /** So many batches may run at once if they are full, or have waited too long. */
+  readonly concurrency: number;
   /** Sends at the end of the event loop's turn. The busier this node is, the more items arrive in one turn. */
   readonly waitsForTurn?: boolean;
+  /** Limits the wait for a running batch, whose node may be far away, or whose connection may be broken. */
+  readonly waitLimit?: { readonly clock: Clock; readonly ms: number };
 }
 
 const BATCH_SIZE_DECAY = 0.75;
 
 interface Waiting<Item, Result> {
   readonly item: Item;
+  readonly signal: AbortSignal | undefined;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
-  isGivenUp: boolean;
+  readonly onAbort: () => void;
 }
 
 /** Combines small requests to one node. If few are running, the next does not wait for them. */
@@ -30,6 +42,9 @@ export class Batches<Item, Result> {
   private waitingBytes = 0;
   private active = 0;
   private isScheduled = false;
+  /** Set from when items begin to wait for a running batch until the next one is sent. */
+  private cancelWaitLimit: (() => void) | undefined;
+  private isOverdue = false;
   /** A decaying maximum of batch sizes. The last size would mislead: even under load, a round starts with one item. */
   private recentBatchSize = 0;
 
@@ -46,17 +61,16 @@ export class Batches<Item, Result> {
     return this.waiting.length;
   }
 
-  /** Rejects with the error for this item, or with the reason of the signal. */
+  /** Rejects with the error for this item, or with the reason of the signal. It is then not sent any more. */
   add(item: Item, signal?: AbortSignal): Promise<Result> {
+    if (signal?.aborted) return Promise.reject(signal.reason);
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
-    const waiting = { item, resolve, reject, isGivenUp: false };
-    this.waiting.push(waiting);
+    const onAbort = () => reject(signal?.reason);
+    signal?.addEventListener("abort", onAbort);
+    this.waiting.push({ item, signal, resolve, reject, onAbort });
     this.waitingBytes += this.options.bytesOf(item);
     this.schedule();
-    if (!signal) return promise;
-    return abortable(promise, signal).finally(() => {
-      waiting.isGivenUp = true; // an item that was not sent yet is dropped
-    });
+    return promise;
   }
 
   private schedule(): void {
@@ -69,27 +83,48 @@ export class Batches<Item, Result> {
 
   private goOn(): void {
     this.isScheduled = false;
-    while (this.mayGo()) {
-      const items = this.take();
-      if (items.length === 0) return;
+    while (this.waiting.length > 0 && this.mayGo()) {
+      this.endWait();
+      const batch = this.takeBatch();
+      if (batch.length === 0) return;
       this.active++;
-      this.recentBatchSize = Math.max(items.length, this.recentBatchSize * BATCH_SIZE_DECAY);
-      void this.carry(items);
+      this.recentBatchSize = Math.max(batch.length, this.recentBatchSize * BATCH_SIZE_DECAY);
+      void this.carry(batch);
     }
+    if (this.waiting.length > 0) this.limitWait();
   }
 
   private mayGo(): boolean {
+    const { concurrency, fewCount } = this.options;
     if (this.active === 0) return true;
-    if (this.active >= BATCHES_CONCURRENCY) return false;
-    if (this.waiting.length >= BATCH_MAX_COUNT || this.waitingBytes >= BATCH_MAX_BYTES) return true;
-    return this.active < this.options.fewCount && this.recentBatchSize <= this.options.fewCount;
+    if (this.active >= concurrency) return false;
+    if (this.isOverdue || this.waiting.length >= BATCH_MAX_COUNT || this.waitingBytes >= BATCH_MAX_BYTES) return true;
+    return this.active < fewCount && this.recentBatchSize <= fewCount;
+  }
+
+  private limitWait(): void {
+    const { waitLimit } = this.options;
+    this.cancelWaitLimit ??= waitLimit?.clock.timer(waitLimit.ms, () => {
+      this.isOverdue = true;
+      this.goOn();
+    });
+  }
+
+  private endWait(): void {
+    this.cancelWaitLimit?.();
+    this.cancelWaitLimit = undefined;
+    this.isOverdue = false;
   }
 
   private async carry(batch: readonly Waiting<Item, Result>[]): Promise<void> {
-    const { send } = this.options;
+    let taken = batch;
+    const take = () => {
+      taken = batch.filter(isWanted);
+      return taken.map(({ item }) => item);
+    };
     try {
-      const results = await send(batch.map(({ item }) => item));
-      for (const [i, { resolve, reject }] of batch.entries()) {
+      const results = await this.options.send({ sizeBytes: this.bytesIn(batch), take });
+      for (const [i, { resolve, reject }] of taken.entries()) {
         const result = results[i] as Result | CaskError;
         if (result instanceof Error) reject(result);
         else resolve(result);
@@ -97,24 +132,26 @@ export class Batches<Item, Result> {
     } catch (error) {
       for (const { reject } of batch) reject(error);
       // The node has stopped responding: items in the queue would wait for the same timeout again.
-      if (hasCode(error, "PEER_SLOW")) for (const { reject } of this.takeAll()) reject(error);
+      if (hasCode(error, "PEER_SLOW")) this.rejectWaiting(error);
     } finally {
+      for (const each of batch) detach(each);
       this.active--;
       this.schedule();
     }
   }
 
-  private takeAll(): Waiting<Item, Result>[] {
+  private rejectWaiting(error: unknown): void {
     this.waitingBytes = 0;
-    return this.waiting.splice(0);
+    this.endWait();
+    for (const each of this.waiting.splice(0)) {
+      detach(each);
+      each.reject(error);
+    }
   }
 
-  private take(): Waiting<Item, Result>[] {
+  private takeBatch(): Waiting<Item, Result>[] {
     const { bytesOf } = this.options;
-    if (this.waiting.some(({ isGivenUp }) => isGivenUp)) {
-      this.waiting = this.waiting.filter((each) => !each.isGivenUp);
-      this.waitingBytes = this.waiting.reduce((sum, { item }) => sum + bytesOf(item), 0);
-    }
+    if (!this.waiting.every(isWanted)) this.waiting = this.waiting.filter(isWanted);
     let count = 0;
     let bytes = 0;
     for (const { item } of this.waiting) {
@@ -123,7 +160,21 @@ export class Batches<Item, Result> {
       bytes += more;
       count++;
     }
-    this.waitingBytes -= bytes;
-    return this.waiting.splice(0, count);
+    const batch = this.waiting.splice(0, count);
+    this.waitingBytes = this.bytesIn(this.waiting);
+    return batch;
   }
+
+  private bytesIn(items: readonly Waiting<Item, Result>[]): number {
+    return items.reduce((sum, { item }) => sum + this.options.bytesOf(item), 0);
+  }
+}
+
+function isWanted({ signal }: { readonly signal: AbortSignal | undefined }): boolean {
+  return !signal?.aborted;
+}
+
+/** A long-lived signal would collect the listeners. */
+function detach<Item, Result>({ signal, onAbort }: Waiting<Item, Result>): void {
+  signal?.removeEventListener("abort", onAbort);
 }

@@ -4,15 +4,17 @@ import { CaskError, type ErrorCode, PeerRefusal } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
 import type { KeyDigest, KeyRange } from "../../core/key-range.ts";
 import {
-  BATCHED_BLOB_MAX_BYTES,
   MIB,
+  PACKED_BLOB_MAX_BYTES,
   PEER_ASK_TIMEOUT_MS,
   PEER_STALL_TIMEOUT_MS,
   PEER_SYNC_MIN_BYTES_PER_MS,
   SMALL_BODY_MAX_BYTES,
+  TINY_BLOB_MAX_BYTES,
   VOUCH_MIN_BYTES_PER_MS,
   VOUCH_TIMEOUT_MS,
 } from "../../core/limits.ts";
+import { freeAlone, isPooled } from "../../core/memory/buffer-pool.ts";
 import { releasedWhenSent } from "../../core/memory/sent-chunks.ts";
 import type { ReplicaPurpose } from "../../core/space-policy.ts";
 import { VERSION } from "../../core/version.ts";
@@ -24,7 +26,7 @@ import {
   encodeBatch,
   parseOutcomes,
 } from "./batch-protocol.ts";
-import { Batches } from "./batches.ts";
+import { type Batch, Batches } from "./batches.ts";
 import { type CleanUpAnswer, type CleanUpRequest, parseCleanUpAnswer } from "./clean-up-protocol.ts";
 import { decodeFrames, FRAMES_TYPE } from "./frames.ts";
 import { type JournalCursor, type JournalPage, parseJournalPage } from "./journal-protocol.ts";
@@ -43,7 +45,6 @@ import type {
   Vouch,
   VouchRequest,
 } from "./peer.ts";
-import { sourceOfBytes } from "./peer.ts";
 import {
   type Answer,
   destroyQuietly,
@@ -83,6 +84,15 @@ export const GETS_WAITING_MAX_COUNT = 1_024;
  */
 export const PUTS_ALONE_COUNT = 4;
 
+/** Otherwise a batch of replicas waits for the running one, but not for a round trip to a distant node. */
+export const PUT_WAIT_MAX_MS = 30;
+
+/** The batches of one queue that may run at once. A distant link needs many full ones, which the wire lets on. */
+const BATCHES_CONCURRENCY = 32;
+export const TINY_BATCHES_CONCURRENCY = 4;
+
+type ReplicaBatches = Batches<BatchItem, PutReceipt>;
+
 /**
  * Larger uploads are sent, even to a node that could read their file. While it copies, only its interim responses show
  * progress, and they end after 15 minutes.
@@ -91,8 +101,6 @@ const SHARED_FILE_MAX_BYTES = 8_192 * MIB;
 
 export interface HttpPeerOptions extends Omit<PeerConnectionOptions, "headers" | "nodeSecret"> {
   readonly nodeSecret: () => string;
-  /** With false, each blob has a request of its own. */
-  readonly batches?: boolean;
 }
 
 /** Another node, accessed over HTTP. A node with another UUID responds with WRONG_NODE. */
@@ -102,17 +110,18 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
     ask: (message, request, signal) => this.send(message, request, signal),
     askInParts: (message, request, use) => this.sendForParts(message, request, use),
   };
-  private readonly puts = new Map<ReplicaPurpose, Batches<BatchItem, PutReceipt>>();
+  private readonly tinyPuts = new Map<ReplicaPurpose, ReplicaBatches>();
+  private readonly puts = new Map<ReplicaPurpose, ReplicaBatches>();
   private readonly gets = new Batches<Key, Buffer | null>({
-    send: (keys) => this.sendGets(keys),
+    send: ({ take }) => this.sendGets(take()),
     bytesOf: () => 0, // a batch of reads is limited only by the number of keys
     fewCount: 0, // under light load, reads bypass batching, so small batches need not run in parallel
+    concurrency: TINY_BATCHES_CONCURRENCY,
   });
   private readonly wire = new Wire(this.clock, () => this.signOfLifeMs);
   private unbatchedGetCount = 0;
-  private readonly batches: boolean;
 
-  constructor({ nodeSecret, batches = true, ...options }: HttpPeerOptions) {
+  constructor({ nodeSecret, ...options }: HttpPeerOptions) {
     super({
       ...options,
       nodeSecret,
@@ -123,7 +132,6 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
         [HEADER.version]: VERSION,
       }),
     });
-    this.batches = batches;
   }
 
   get isLinkBusy(): boolean {
@@ -131,22 +139,25 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
   }
 
   put(key: Key, source: BlobSource, signal?: AbortSignal, purpose: ReplicaPurpose = "upload"): Promise<PutReceipt> {
-    const bytes = source.sizeBytes <= BATCHED_BLOB_MAX_BYTES ? source.inMemory?.() : undefined;
-    if (!bytes || !this.batches) return this.putAlone(key, source, purpose, signal);
-    return this.putsFor(purpose).add({ key, bytes }, signal);
+    const bytes = source.sizeBytes <= PACKED_BLOB_MAX_BYTES ? source.inMemory?.() : undefined;
+    if (!bytes) return this.putAlone(key, source, purpose, signal);
+    return this.putsFor(purpose, bytes.length <= TINY_BLOB_MAX_BYTES).add({ key, bytes }, signal);
   }
 
-  /** Returns the queue for one purpose. Each has its own, because a batch names its purpose in a single header. */
-  private putsFor(purpose: ReplicaPurpose): Batches<BatchItem, PutReceipt> {
-    const known = this.puts.get(purpose);
+  /** A batch names its purpose in a single header. And on a narrow link, tiny replicas must not wait for others. */
+  private putsFor(purpose: ReplicaPurpose, areTiny: boolean): ReplicaBatches {
+    const queues = areTiny ? this.tinyPuts : this.puts;
+    const known = queues.get(purpose);
     if (known) return known;
-    const batches = new Batches<BatchItem, PutReceipt>({
-      send: (items) => this.sendPuts(items, purpose),
+    const batches: ReplicaBatches = new Batches({
+      send: (batch) => this.sendPuts(batch, purpose, areTiny),
       bytesOf: ({ bytes }) => bytes.length,
       fewCount: PUTS_ALONE_COUNT,
+      concurrency: areTiny ? TINY_BATCHES_CONCURRENCY : BATCHES_CONCURRENCY,
       waitsForTurn: true,
+      waitLimit: { clock: this.clock, ms: PUT_WAIT_MAX_MS },
     });
-    this.puts.set(purpose, batches);
+    queues.set(purpose, batches);
     return batches;
   }
 
@@ -182,9 +193,10 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
   private async sendBytes(asked: PeerRequest, source: BlobSource, stall: IdleTimeout): Promise<WholeAnswer> {
     const { sizeBytes } = source;
     const headers = { ...asked.headers, "content-length": String(sizeBytes) };
+    const { onHeaders, counting, end } =
+      sizeBytes <= TINY_BLOB_MAX_BYTES ? this.wire.pass() : await this.wire.takeTurn(sizeBytes, stall);
     const bytes = source.inMemory?.();
-    const { onHeaders, counting, end } = await this.wire.takeTurn(sizeBytes, stall);
-    const body = bytes ?? progressing(counting(releasedWhenSent(source.read())), sizeBytes, stall);
+    const body = bytes ? forSocket(bytes) : progressing(counting(releasedWhenSent(source.read())), sizeBytes, stall);
     return this.ask({ ...asked, headers, body, onHeaders }, stall).finally(end);
   }
 
@@ -231,44 +243,38 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
     const { gets } = this;
     // Batch only under load: a few reads are faster with a request each.
     const isCrowded = gets.isBusy || this.unbatchedGetCount >= GETS_ALONE_COUNT;
-    if (!isCrowded || gets.waitingCount >= GETS_WAITING_MAX_COUNT || !this.batches) return null;
+    if (!isCrowded || gets.waitingCount >= GETS_WAITING_MAX_COUNT) return null;
     return gets.add(key).catch(() => null);
   }
 
-  private async sendPuts(
-    items: readonly BatchItem[],
-    purpose: ReplicaPurpose,
-  ): Promise<ReadonlyArray<PutReceipt | CaskError>> {
-    const [first] = items as [BatchItem];
-    if (items.length === 1) return [await this.putAlone(first.key, sourceOfBytes(first.bytes), purpose)];
-    const body = encodeBatch(items);
-    const stallMs = PEER_STALL_TIMEOUT_MS + body.length / PEER_SYNC_MIN_BYTES_PER_MS;
-    const answer = await this.postBatch(PATH.batch, body, stallMs, SMALL_BODY_MAX_BYTES, { [HEADER.purpose]: purpose });
-    const outcomes = parseOutcomes(this.jsonOf(PATH.batch, answer.toString("utf8")), items.length);
-    return outcomes.map((outcome) => ("error" in outcome ? this.refusal(outcome.error) : outcome));
+  private sendPuts(batch: Batch<BatchItem>, purpose: ReplicaPurpose, areTiny: boolean) {
+    const { sizeBytes } = batch;
+    const stallMs = PEER_STALL_TIMEOUT_MS + sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS;
+    return this.run(PATH.batch, { stallMs, signal: undefined, sizeBytes }, async (stall) => {
+      const { onHeaders, end } = areTiny ? this.wire.pass() : await this.wire.takeTurn(sizeBytes, stall);
+      try {
+        const items = batch.take();
+        if (items.length === 0) return [];
+        const headers = { "content-type": "application/octet-stream", [HEADER.purpose]: purpose };
+        const body = encodeBatch(items);
+        const answer = await this.ask({ method: "POST", path: PATH.batch, headers, body, onHeaders }, stall);
+        if (answer.statusCode !== 200) throw this.errorOfAnswer(answer);
+        const outcomes = parseOutcomes(this.jsonOf(PATH.batch, answer.body.toString("utf8")), items.length);
+        freeAlone(body); // only now, because a socket may go on sending a body that was refused
+        return outcomes.map((outcome) => ("error" in outcome ? this.refusal(outcome.error) : outcome));
+      } finally {
+        end();
+      }
+    });
   }
 
-  private async sendGets(keys: readonly Key[]): Promise<ReadonlyArray<Buffer | null>> {
-    const answer = await this.postBatch(PATH.fetch, encodeAsked(keys), PEER_STALL_TIMEOUT_MS, COPIES_MAX_BYTES);
-    return decodeReplicas(answer, keys.length);
-  }
-
-  private postBatch(
-    path: string,
-    body: Buffer,
-    stallMs: number,
-    maxBytes: number,
-    moreHeaders: Record<string, string> = {},
-  ): Promise<Buffer> {
-    return this.run(path, { stallMs, signal: undefined }, async (stall) => {
-      const headers = {
-        "content-type": "application/octet-stream",
-        "content-length": String(body.length),
-        ...moreHeaders,
-      };
-      const answer = await this.ask({ method: "POST", path, headers, body }, stall, maxBytes);
-      if (answer.statusCode === 200) return answer.body;
-      throw this.errorOfAnswer(answer);
+  private sendGets(keys: readonly Key[]): Promise<ReadonlyArray<Buffer | null>> {
+    return this.run(PATH.fetch, { stallMs: PEER_STALL_TIMEOUT_MS, signal: undefined }, async (stall) => {
+      const headers = { "content-type": "application/octet-stream" };
+      const asked = { method: "POST", path: PATH.fetch, headers, body: encodeAsked(keys) } as const;
+      const answer = await this.ask(asked, stall, COPIES_MAX_BYTES);
+      if (answer.statusCode !== 200) throw this.errorOfAnswer(answer);
+      return decodeReplicas(answer.body, keys.length);
     });
   }
 
@@ -418,6 +424,11 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
     const known = keptCodes.find((candidate) => candidate === code);
     return new PeerRefusal(known ?? "PEER_FAILED", `${this.baseUrl} answered ${message}`, code);
   }
+}
+
+/** A socket may go on sending a body that was refused, and only pooled memory outlasts its stage. */
+function forSocket(bytes: Uint8Array): Uint8Array {
+  return isPooled(bytes) ? bytes : Buffer.from(bytes);
 }
 
 /** The size in a `Content-Range` header, or null if it is for another range. */

@@ -16,7 +16,7 @@ export interface ByteRange {
 export interface BlobSource {
   readonly sizeBytes: number;
   read(): AsyncIterable<Uint8Array>;
-  /** Unless they are pooled, the bytes must never change, because a backend may adopt them. */
+  /** Returns all bytes if they are in memory. They may be freed as soon as `put` has settled. */
   inMemory?(): Uint8Array | undefined;
   /** Set if the receiver is on this machine, and may read the bytes itself. */
   readonly sharedFile?: SharedStage | undefined;

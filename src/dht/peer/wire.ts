@@ -1,12 +1,6 @@
 import { type Clock, IdleTimeout, withGrace } from "../../core/async/clock.ts";
 import { CaskError } from "../../core/errors.ts";
-import {
-  BATCHED_BLOB_MAX_BYTES,
-  MIB,
-  PEER_ASK_TIMEOUT_MS,
-  PEER_STALL_TIMEOUT_MS,
-  WHOLE_BLOB_MAX_BYTES,
-} from "../../core/limits.ts";
+import { MIB, PEER_ASK_TIMEOUT_MS, PEER_STALL_TIMEOUT_MS, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { lenient } from "./lenient-clock.ts";
 import { HEADER } from "./protocol.ts";
 import { SendWindow } from "./send-window.ts";
@@ -26,7 +20,7 @@ const LONG_WAIT_MS = 1_000;
 /** A replica gives up its place after this much, so that a few huge ones can't keep all others waiting. */
 const TURN_MAX_BYTES = 8 * MIB;
 
-/** One replica's place on the wire. */
+/** The place on the wire of one replica, or one batch of them. */
 export interface Turn {
   /** Must see the headers of each response, including interim ones. */
   readonly onHeaders: (headers: WholeAnswer["headers"]) => void;
@@ -65,9 +59,13 @@ export class Wire {
     return this.clock.nowMs() < Math.min(this.heldUpMs + BUSY_REMEMBERED_MS, this.signOfLifeMs() + PEER_ASK_TIMEOUT_MS);
   }
 
+  /** Tiny replicas need no place, but their responses tell how busy the link is. */
+  pass(): Turn {
+    return this.beginTurn(undefined);
+  }
+
   /** Pauses `stall` while it waits. Rejects with PEER_SLOW if the peer falls silent meanwhile. */
   async takeTurn(sizeBytes: number, stall: IdleTimeout): Promise<Turn> {
-    if (sizeBytes <= BATCHED_BLOB_MAX_BYTES) return this.beginTurn(undefined);
     const window = sizeBytes > WHOLE_BLOB_MAX_BYTES ? this.large : this.small;
     if (!window.tryEnter(sizeBytes)) await this.waitFor(window, sizeBytes, stall);
     return this.beginTurn((hasGotThrough) => window.leave(sizeBytes, hasGotThrough));

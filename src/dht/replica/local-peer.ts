@@ -231,7 +231,7 @@ export class LocalPeer implements Peer {
   ): Promise<CommitOutcome> {
     const { fates } = this.options;
     return this.mutex.run(key, async () => {
-      await this.resolve(key);
+      if (this.unresolved.has(key)) await this.resolve(key);
       // Nothing else may wait between this and the commit, or a check of the free space would miss these bytes.
       const checking = this.options.writes.charge(stage.sizeBytes, purpose);
       if (checking) await checking;

@@ -14,7 +14,7 @@ import { encodeFingerprints } from "./stored-fingerprints.ts";
 import { isSmall } from "./verify.ts";
 import type { WriteState } from "./write-state.ts";
 
-type StagingBackend = Pick<Backend, "stage" | "tryAdopt">;
+type StagingBackend = Pick<Backend, "stage" | "tryStageSmall">;
 
 /** A complete, hashed upload, which is sent to all owners from the stage of the local backend. */
 export interface StagedUpload {
@@ -34,6 +34,8 @@ export type UploadBody = { readonly chunks: AsyncIterable<Uint8Array> } | { read
 
 export type ReceivedUpload = UploadBody & {
   readonly sizeBytes: number | undefined;
+  /** Without a size, this may still say that the body has at most WHOLE_BLOB_MAX_BYTES, as in a form of that size. */
+  readonly isSmall?: boolean;
   /** The key that the client expects, if it named one. */
   readonly expected: Key | undefined;
   /** Resolves when the rest of the request was found to be well-formed too. */
@@ -102,7 +104,7 @@ async function receiveWhole(
 async function receiveChunks(chunks: AsyncIterable<Uint8Array>, options: BesidesBody): Promise<ReceivedBody> {
   const stage = await beginStage(options);
   if (options.syncsEarly) stage.syncEarly?.();
-  const mayBeLarge = options.sizeBytes === undefined || !isSmall(options.sizeBytes);
+  const mayBeLarge = options.sizeBytes === undefined ? !options.isSmall : !isSmall(options.sizeBytes);
   // A node that only receives replicas has little else to do, and saves the memory of the threads.
   const hasher = HASH_POOL.open("sha1", mayBeLarge && !options.expected ? options.sizeBytes : 0);
   const release = () => {
@@ -141,9 +143,8 @@ function afterUse(staged: StagedUpload | undefined, release: () => unknown): voi
   else release();
 }
 
-/** The bytes must never change, because the backend may adopt them. */
 async function stageBytes(key: Key, bytes: Uint8Array, backend: StagingBackend): Promise<StagedUpload> {
-  const stage = backend.tryAdopt?.(bytes) ?? (await stageCopy(bytes, backend));
+  const stage = backend.tryStageSmall?.(bytes) ?? (await stageCopy(bytes, backend));
   return { key, hasFooter: endsWithFooter(bytes), stage };
 }
 
@@ -246,8 +247,8 @@ export async function stageInTime(key: Key, source: BlobSource, options: StageIn
   const { backend, clock, late, whose } = options;
   const bytes = source.inMemory?.();
   if (bytes) assertKey(key, keyOfBytes(bytes));
-  const adopted = bytes && backend.tryAdopt?.(bytes);
-  if (adopted) return { key, hasFooter: endsWithFooter(bytes), stage: adopted };
+  const small = bytes && backend.tryStageSmall?.(bytes);
+  if (small) return { key, hasFooter: endsWithFooter(bytes), stage: small };
 
   using stall = new IdleTimeout(clock, LOCAL_READ_TIMEOUT_MS, late);
   const staging = bytes ? stageBytes(key, bytes, backend) : stageSource(key, source, { backend, stall });

@@ -1,10 +1,10 @@
-import { UPLOAD_BUFFER_BYTES } from "../../core/limits.ts";
+import { WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { type BufferPool, freeAlone, releaseBuffer } from "../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../core/memory/buffer-writer.ts";
 import { LARGE_BUFFERS, STREAM_BUFFERS } from "../../core/memory/pools.ts";
 
 export function poolFor(sizeBytes: number): BufferPool {
-  return sizeBytes <= UPLOAD_BUFFER_BYTES ? LARGE_BUFFERS : STREAM_BUFFERS;
+  return sizeBytes <= WHOLE_BLOB_MAX_BYTES ? LARGE_BUFFERS : STREAM_BUFFERS;
 }
 
 /** Yields `otherwise` if no buffer is free: waiting would let slow clients block others. */

@@ -53,7 +53,7 @@ export interface Stage {
   write(chunk: Uint8Array): Promise<void>;
   /** Reads from the start. Must be called after the last `write`. Several readers are allowed. */
   read(): AsyncIterable<Uint8Array>;
-  /** Returns all bytes if they are still in memory. Must not be modified or released; valid until `abort`. */
+  /** Returns all bytes if they are in memory. They must not be modified or released, and `abort` frees them. */
   inMemory?(): Uint8Array | undefined;
   /** Set if all bytes are in a file of the data folder. With this name, a `SiblingDrive` reads them until `abort`. */
   readonly fileName?: string | undefined;
@@ -138,11 +138,8 @@ export interface Backend {
   readonly store: string;
   /** Starts an upload. Rejects with NO_SPACE if `sizeHint` bytes cannot fit. */
   stage(sizeHint?: number): Promise<Stage>;
-  /**
-   * Takes the bytes of a small blob as a stage, which is cheaper than writing one. Null: call `stage`. Unless they are
-   * pooled, the bytes must never change or be freed, because a write that has timed out may still store them.
-   */
-  tryAdopt?(bytes: Uint8Array): FilledStage | null;
+  /** Copies a small blob into a stage at once, which needs no time limit. Null: call `stage`. */
+  tryStageSmall?(bytes: Uint8Array): FilledStage | null;
   get(key: Key): Promise<StoredBlob | null>;
   stat(key: Key): Promise<Stat | null>;
   /** Reads a replica with one call, if it is known without I/O to exist. Null: call `get`. */

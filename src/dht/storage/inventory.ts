@@ -174,8 +174,8 @@ export class Inventory implements Backend {
     return this.noting(await this.inner.stage(sizeHint));
   }
 
-  tryAdopt(bytes: Uint8Array): FilledStage | null {
-    const stage = this.inner.tryAdopt?.(bytes);
+  tryStageSmall(bytes: Uint8Array): FilledStage | null {
+    const stage = this.inner.tryStageSmall?.(bytes);
     return stage ? this.noting(stage) : null;
   }
 

@@ -1,7 +1,7 @@
 import { KeyedMutex } from "../../core/async/keyed-mutex.ts";
 import { inTurn, WAIT_MAX_MS } from "../../core/async/request-limit.ts";
 import { CaskError, hasCode } from "../../core/errors.ts";
-import { BATCHED_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import { TINY_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import { type Put, type PutResult, tooFewReplicas, type Upload } from "../../dht/blobs/put.ts";
 import { rowFingerprintOf } from "../../dht/replica/fingerprints.ts";
 import type { Expiry } from "../buckets/expiry.ts";
@@ -108,8 +108,7 @@ export class Uploads {
   async write(asked: NewObject, body: ObjectBody, signal?: AbortSignal): Promise<StoredObject> {
     let leaveGroup: (() => void) | undefined;
     const joinGroup = async ({ sizeBytes }: NewVersion) => {
-      if (sizeBytes <= BATCHED_BLOB_MAX_BYTES && !this.options.replicator.isAlone)
-        leaveGroup = await this.groups.join();
+      if (sizeBytes <= TINY_BLOB_MAX_BYTES && !this.options.replicator.isAlone) leaveGroup = await this.groups.join();
     };
     try {
       return await this.takeSteps(asked, body, joinGroup, signal);

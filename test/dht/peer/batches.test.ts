@@ -1,14 +1,17 @@
+import { getEventListeners } from "node:events";
 import { CaskError } from "../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { BATCH_MAX_BYTES, BATCH_MAX_COUNT } from "../../../src/core/limits.ts";
 import type { BatchItem } from "../../../src/dht/peer/batch-protocol.ts";
-import { Batches } from "../../../src/dht/peer/batches.ts";
+import { type Batch, Batches } from "../../../src/dht/peer/batches.ts";
 import type { PutReceipt } from "../../../src/dht/peer/peer.ts";
+import { ManualClock } from "../../support/fakes/manual-clock.ts";
 
 const BATCHES_CONCURRENCY = 4;
 type Receipt = PutReceipt | CaskError;
 
 const FEW = 4;
+const WAIT_MS = 30;
 
 interface Sent {
   readonly items: readonly BatchItem[];
@@ -18,7 +21,9 @@ interface Sent {
 
 function setUp(fewCount = FEW, waitsForTurn = false) {
   const sent: Sent[] = [];
-  const send = (items: readonly BatchItem[]) => {
+  const clock = new ManualClock();
+  const send = ({ take }: Batch<BatchItem>) => {
+    const items = take();
     const { promise, resolve, reject } = Promise.withResolvers<readonly Receipt[]>();
     const stored = items.map(({ bytes }): Receipt => ({ store: Buffer.from(bytes).toString(), outcome: "stored" }));
     sent.push({ items, answer: (receipts = stored) => resolve(receipts), fail: reject });
@@ -28,7 +33,9 @@ function setUp(fewCount = FEW, waitsForTurn = false) {
     send,
     bytesOf: ({ bytes }) => bytes.length,
     fewCount,
+    concurrency: BATCHES_CONCURRENCY,
     waitsForTurn,
+    waitLimit: { clock, ms: WAIT_MS },
   });
   const put = (text: string, signal?: AbortSignal) => {
     const bytes = Buffer.from(text);
@@ -37,7 +44,7 @@ function setUp(fewCount = FEW, waitsForTurn = false) {
     return receipt;
   };
   const sizes = () => sent.map(({ items }) => items.length);
-  return { sent, put, sizes };
+  return { sent, put, sizes, clock };
 }
 
 const turns = () => new Promise(setImmediate);
@@ -179,4 +186,43 @@ test("does not count the bytes of items that were rejected with a slow node", as
   await expect(rejected).rejects.toThrow("slow");
   void putTwo();
   expect(sizes()).toEqual([1, 1]);
+});
+
+test("lets items wait for a running batch only for a limited time, while further batches may run", async () => {
+  const { sent, put, sizes, clock } = setUp(0);
+  put("first");
+  for (let i = 0; i < BATCHES_CONCURRENCY; i++) {
+    put("one");
+    await clock.advance(WAIT_MS - 1);
+    put("two");
+    expect(sizes()).toHaveLength(i + 1);
+    await clock.advance(1);
+  }
+  expect(sizes()).toEqual([1, 2, 2, 2]);
+  sent[0]?.answer();
+  await turns();
+  expect([sizes(), clock.pendingTimers]).toEqual([[1, 2, 2, 2, 2], 0]);
+});
+
+test("leaves out an item that is given up while its batch waits for the wire, and gives the others their own results", async () => {
+  const wire = Promise.withResolvers<void>();
+  const batches = new Batches<string, string>({
+    send: async ({ take }) => wire.promise.then(() => take().map((item) => item.toUpperCase())),
+    bytesOf: (item) => item.length,
+    fewCount: 0,
+    concurrency: 1,
+    waitsForTurn: true,
+  });
+  const leaving = new AbortController();
+  const staying = new AbortController();
+  const ends = Promise.allSettled([
+    batches.add("a"),
+    batches.add("b", leaving.signal),
+    batches.add("c", staying.signal),
+  ]);
+  await turns();
+  leaving.abort(new Error("enough"));
+  wire.resolve();
+  expect(await ends).toMatchObject([{ value: "A" }, { reason: { message: "enough" } }, { value: "C" }]);
+  expect(getEventListeners(staying.signal, "abort")).toEqual([]);
 });

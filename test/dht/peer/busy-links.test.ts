@@ -1,4 +1,5 @@
 import type { ServerResponse } from "node:http";
+import { PUT_WAIT_MAX_MS } from "../../../src/dht/peer/http-peer.ts";
 import { sourceOfBytes } from "../../../src/dht/peer/peer.ts";
 import { SendWindow } from "../../../src/dht/peer/send-window.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
@@ -18,7 +19,7 @@ function setUp(headers = {}) {
   const holdings = JSON.stringify({ holdings: [{ state: "absent", inTransit: true }] });
   other.handler = (req, res) => {
     if (!req.url?.startsWith(prefix)) return; // from the previous test
-    if (req.method === "PUT") held.push(res);
+    if (req.method === "PUT" || req.url.endsWith("/batch/")) held.push(res);
     else answer(res, 200, headers, holdings);
   };
   const put = (count: number, what = BULKY) => {
@@ -61,10 +62,26 @@ test("a single small replica gets the time of an upload too", async () => {
   expect(failedMs).toEqual([23_000]);
 });
 
-test("a burst of small replicas goes out at once", async () => {
-  const { held, put } = setUp();
+test("a burst of small replicas goes out without waiting for a response", async () => {
+  const { clock, held, put } = setUp();
   put(64, sourceOfBytes(Buffer.alloc(32_000)));
-  await until(() => held.length === 64);
+  await until(() => held.length === 3);
+  await clock.advance(PUT_WAIT_MAX_MS);
+  await until(() => held.length === 4);
+  expect(held.map(({ req }) => Number(req.headers["content-length"]))).toEqual(Array(4).fill(16 * 32_024));
+});
+
+test("batches take turns on the wire and tell that it is busy, but tiny replicas never wait for them", async () => {
+  const { peer, held, put } = setUp();
+  put(10, sourceOfBytes(Buffer.alloc(500_000)));
+  await until(() => held.length === 5);
+  put(1, sourceOfBytes(Buffer.alloc(4_000)));
+  await until(() => held.length === 6);
+  expect(held[5]?.req.headers["content-length"]).toBe("4024");
+  held[5]?.socket?.write("HTTP/1.1 102 Processing\r\nx-cask-awaits-bytes: true\r\n\r\n");
+  await until(() => peer.isLinkBusy);
+  held[0]?.writeProcessing();
+  await until(() => held.length === 7);
 });
 
 test("broken connections give up their places while the peer answers on others", async () => {

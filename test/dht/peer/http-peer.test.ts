@@ -8,8 +8,8 @@ import {
   decodeBatch,
   encodeReplicas,
 } from "../../../src/dht/peer/batch-protocol.ts";
-import { BATCHES_CONCURRENCY } from "../../../src/dht/peer/batches.ts";
 import type { HttpPeer } from "../../../src/dht/peer/http-peer.ts";
+import { TINY_BATCHES_CONCURRENCY } from "../../../src/dht/peer/http-peer.ts";
 import type { BlobSource } from "../../../src/dht/peer/peer.ts";
 import { PEER_REQUESTS_MAX_COUNT } from "../../../src/dht/peer/peer-connection.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -182,8 +182,6 @@ describe("small blobs in memory", () => {
         return at.put(keyOfBytes(bytes), inMemory(bytes));
       }),
     );
-  const stored = { "x-cask-store": "s", "x-cask-outcome": "stored" };
-  const isBatch = (req: IncomingMessage) => req.url === "/local/batch/";
 
   /** Responds later, like a real node, so that the other uploads are batched meanwhile. */
   function answering(onBatch: (items: readonly BatchItem[], res: ServerResponse) => void): Handler {
@@ -193,8 +191,9 @@ describe("small blobs in memory", () => {
       // On a busy machine, the timer alone could fire before `putAll` has begun all uploads.
       for (let turns = 2 * PUTS_ALONE_COUNT; turns > 0; turns--) await new Promise(setImmediate);
       await new Promise((later) => setTimeout(later, 30));
-      if (isBatch(req)) onBatch(decodeBatch(body), res);
-      else answer(res, 201, stored, "{}");
+      const items = decodeBatch(body);
+      if (items.length > 1) onBatch(items, res);
+      else answer(res, 200, {}, JSON.stringify({ copies: [{ store: "s", outcome: "stored" }] }));
     };
   }
 
@@ -208,8 +207,7 @@ describe("small blobs in memory", () => {
       answer(res, 200, {}, JSON.stringify({ copies }));
     });
     const ends = await putAll(peer());
-    expect(requests.filter(isBatch)).toHaveLength(1);
-    expect(requests.filter((req) => req.complete && !isBatch(req))).toHaveLength(PUTS_ALONE_COUNT);
+    expect(requests.filter(({ url }) => url === "/local/batch/")).toHaveLength(PUTS_ALONE_COUNT + 1);
     expect(ends[7]).toMatchObject({ status: "rejected", reason: { code: "NO_SPACE" } });
     const others = ends.filter((_, i) => i !== 7);
     expect(others.map(({ status }) => status)).toEqual(others.map(() => "fulfilled"));
@@ -217,23 +215,12 @@ describe("small blobs in memory", () => {
     expect(ends[11]).toMatchObject({ value: { store: "s", outcome: "known" } });
   });
 
-  test.each([true, false])("are all stored with batches set to %s", async (batches) => {
-    other.handler = answering((items, res) => {
-      answer(res, 200, {}, JSON.stringify({ copies: items.map(() => ({ store: "s", outcome: "stored" })) }));
-    });
-    const value = { store: "s", outcome: "stored" };
-    expect(await putAll(peer(undefined, undefined, batches))).toEqual(
-      blobs.map(() => ({ status: "fulfilled", value })),
-    );
-    expect(requests.some(isBatch)).toBe(batches);
-  });
-
   test("do not wait longer in the queue of an unresponsive node than for a response", async () => {
     const clock = new ManualClock();
     other.handler = () => undefined;
     const ends = putAll(peer(clock));
     await until(() => requests.length === PUTS_ALONE_COUNT);
-    await clock.advance(PEER_STALL_TIMEOUT_MS);
+    await clock.advance(PEER_STALL_TIMEOUT_MS + 1);
     const given = (await ends).map((end) => end.status === "rejected" && end.reason.code);
     expect(given).toEqual(blobs.map(() => "PEER_SLOW"));
   });
@@ -299,14 +286,6 @@ describe("concurrent fetches from one node", () => {
     expect(at.getTogether(KEY)).toBeNull();
   });
 
-  test("are separate if batches are turned off", async () => {
-    other.handler = answering(() => undefined);
-    const at = peer(undefined, undefined, false);
-    const { leave } = await crowd(at);
-    expect(at.getTogether(KEY)).toBeNull();
-    await leave();
-  });
-
   test.each<[string, (res: ServerResponse) => void]>([
     ["rejected", (res) => error(res, 403, "FORBIDDEN")],
     ["cut off", (res) => void res.destroy()],
@@ -327,7 +306,7 @@ describe("concurrent fetches from one node", () => {
     const at = peer(clock);
     await crowd(at);
     const first = at.getTogether(KEY);
-    const sentCount = (BATCHES_CONCURRENCY - 1) * BATCH_MAX_COUNT;
+    const sentCount = (TINY_BATCHES_CONCURRENCY - 1) * BATCH_MAX_COUNT;
     const others = Array.from({ length: sentCount + GETS_WAITING_MAX_COUNT }, () => at.getTogether(KEY));
     expect(at.getTogether(KEY)).toBeNull();
     await until(() => requests.some(isFetch));

@@ -32,7 +32,7 @@ beforeEach(async () => {
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const options = { nodeSecret: () => SECRET, authorities: undefined, clock: new ManualClock() };
   client = new NodeClient(options);
-  peer = new HttpPeer({ ...options, uuid: "other", baseUrl: url, batches: false });
+  peer = new HttpPeer({ ...options, uuid: "other", baseUrl: url });
 });
 afterEach(async () => {
   await Promise.all([client.close(), peer.close()]);

@@ -156,9 +156,9 @@ describe("a body that arrives as a whole", () => {
 
   test("is not copied if the backend adopts it", async () => {
     const adopted = new SlowStage();
-    const backend = { stage: jest.fn(), tryAdopt: jest.fn().mockReturnValue(adopted) };
+    const backend = { stage: jest.fn(), tryStageSmall: jest.fn().mockReturnValue(adopted) };
     expect((await whole({ backend }).staging).stage).toBe(adopted);
-    expect(backend.tryAdopt.mock.lastCall[0]).toBe(BYTES);
+    expect(backend.tryStageSmall.mock.lastCall[0]).toBe(BYTES);
     expect(backend.stage).not.toHaveBeenCalled();
   });
 

@@ -390,17 +390,18 @@ describe("a staged upload", () => {
     expect(stage.inMemory() !== undefined).toBe(isInMemory);
   });
 
-  test("appends a second chunk to a single byte, and gives up its memory for the file", async () => {
+  test("appends a second chunk to a single byte, and keeps its memory for other replicas once it is a file", async () => {
     const { stage } = stageOf();
     for (const text of ["a", "b"]) await stage.write(Buffer.alloc(1, text));
     expect(String(stage.inMemory())).toBe("ab");
+    const queued = stage.inMemory();
     await stage.toDurableFile();
-    expect(stage.inMemory()).toBeUndefined();
+    expect(String(queued)).toBe("ab");
   });
 
   test.each([
-    [262_143, 1],
-    [262_144, 0],
+    [524_288, 1],
+    [524_289, 0],
   ])("of %i bytes leaves %i pooled buffers free, until it outgrows the memory", async (size, free) => {
     const { stage, pool } = stageOf();
     await stage.write(Buffer.alloc(size));

@@ -250,7 +250,7 @@ describe("the backend", () => {
     const { steps, open } = setUp();
     const backend = await open();
     const both = () => Promise.all([backend.quarantine(KEY, "g" as Generation), backend.close()]);
-    expect(await steps.of(both)).toBe("abortAll+settled assertOurs look keep remove release close unlock");
+    expect(await steps.of(both)).toBe("settled+abortAll+assertOurs look keep remove release close unlock");
   });
 
   test("closes once, and refuses all work afterwards", async () => {

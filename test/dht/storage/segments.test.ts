@@ -666,7 +666,7 @@ test("large blobs are files, and a small blob that is already a file stays one",
   await storeBlob(files, small);
   await files.close();
   const backend = await open(disk);
-  const large = bytesOf(300_000, 2);
+  const large = bytesOf(600_000, 2);
   await storeBlob(backend, large);
   expect(disk.has(SIM_LAYOUT.blob(keyOfBytes(large)))).toBe(true);
   expect((await storeBlob(backend, small)).outcome).toBe("known");

@@ -49,8 +49,8 @@ test("reads a replica with a single read up to the requested size", async () => 
 test("does not search for a replica of a new large blob after all files were listed, and finds an existing one", async () => {
   const root = await folders.make();
   const watched = new WatchedFiles();
-  const one = bytesOf(300_000, 1);
-  const two = bytesOf(300_000, 2);
+  const one = bytesOf(600_000, 1);
+  const two = bytesOf(600_000, 2);
   const looks = () => watched.calls.filter(({ name, path }) => name === "open" && /sha1\/..\/./.test(path)).length;
   const backend = await openWithSegments(root, watched.files);
   await storeBlob(backend, one);

@@ -5,7 +5,6 @@ import { stageReserveOf } from "../../../src/core/space-policy.ts";
 import { READ_BATCH_BLOB_MAX_BYTES } from "../../../src/core/threads/read-thread.ts";
 import { FRAME_PAYLOAD_MAX_BYTES } from "../../../src/dht/peer/frames.ts";
 import { BLOCK_BYTES, FINGERPRINTED_BLOB_MIN_BYTES } from "../../../src/dht/replica/fingerprints.ts";
-import { POOLED_STAGE_MIN_BYTES } from "../../../src/dht/storage/fs/stage-memory.ts";
 import { SYNC_EVERY_BYTES } from "../../../src/dht/storage/fs/staged-file.ts";
 import { encryptedSize, SEGMENT_BYTES } from "../../../src/model/encryption/cipher.ts";
 import { DEFERRED_MAX_BYTES } from "../../../src/model/metadata/store/deferred-rows.ts";
@@ -24,7 +23,7 @@ const FREQUENT_THRESHOLDS = distinct([
   0,
   4 * KIB, // a block of direct I/O
   8 * KIB, // a body is joined with its headers
-  limits.BATCHED_BLOB_MAX_BYTES,
+  limits.TINY_BLOB_MAX_BYTES,
   32 * KIB, // the row has a fingerprint
   34 * KIB, // the read thread gives a blob its own buffer
   DEFERRED_MAX_BYTES,
@@ -33,21 +32,19 @@ const FREQUENT_THRESHOLDS = distinct([
   limits.READ_CHUNK_BYTES,
   READ_BATCH_BLOB_MAX_BYTES,
   2 * SEGMENT_BYTES,
-  256 * KIB, // CASK_SEGMENT_THRESHOLD, and admission to the cache
-  POOLED_STAGE_MIN_BYTES,
+  256 * KIB, // admission to the cache
   FRAME_PAYLOAD_MAX_BYTES,
   BLOCK_BYTES,
   FINGERPRINTED_BLOB_MIN_BYTES,
-  limits.BATCH_MAX_BYTES,
+  limits.PACKED_BLOB_MAX_BYTES,
   IN_THREAD_MIN_BYTES,
   limits.READ_LARGE_CHUNK_BYTES,
   limits.WHOLE_BLOB_MAX_BYTES,
-  limits.UPLOAD_BUFFER_BYTES,
 ]);
 
 const RARE_THRESHOLDS = distinct([
   2 * limits.READ_LARGE_CHUNK_BYTES,
-  2 * limits.UPLOAD_BUFFER_BYTES,
+  2 * limits.WHOLE_BLOB_MAX_BYTES,
   4 * MIB, // what a socket buffers
   limits.SPACE_CHECK_EVERY_BYTES,
 ]);

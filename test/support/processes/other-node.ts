@@ -48,17 +48,16 @@ export class OtherNode {
     });
   }
 
-  readonly peer = (clock?: Clock, prefix?: string, batches?: boolean): HttpPeer =>
-    this.peerAt((this.server.address() as AddressInfo).port, clock, prefix, batches);
+  readonly peer = (clock?: Clock, prefix?: string): HttpPeer =>
+    this.peerAt((this.server.address() as AddressInfo).port, clock, prefix);
 
-  readonly peerAt = (port: number, clock: Clock = new SystemClock(), prefix = "", batches = true): HttpPeer => {
+  readonly peerAt = (port: number, clock: Clock = new SystemClock(), prefix = ""): HttpPeer => {
     const baseUrl = `http://127.0.0.1:${port}${prefix}`;
     const made = new HttpPeer({
       uuid: UUID,
       baseUrl,
       nodeSecret: () => NODE_SECRET,
       authorities: undefined,
-      batches,
       clock,
     });
     this.peers.push(made);

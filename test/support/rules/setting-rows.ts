@@ -350,7 +350,7 @@ export const SETTING_ROWS: readonly SettingRow[] = [
   },
   {
     name: "CASK_SEGMENT_THRESHOLD",
-    unset: 256 * 2 ** 10,
+    unset: 512 * 2 ** 10,
     good: "0",
     value: 0,
     bad: ["-1", "1MiB"],

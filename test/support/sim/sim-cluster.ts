@@ -372,9 +372,9 @@ export class SimCluster {
         if (name === "stage") {
           return async (sizeHint?: number) => this.watchedStage(await target.stage(sizeHint), host, run);
         }
-        if (name === "tryAdopt") {
+        if (name === "tryStageSmall") {
           return (bytes: Uint8Array) => {
-            const stage = target.tryAdopt?.(bytes);
+            const stage = target.tryStageSmall?.(bytes);
             return stage ? this.watchedStage(stage, host, run) : null;
           };
         }

@@ -4,7 +4,7 @@ import { answerOverview } from "../../../src/api/status/snapshot.ts";
 import { CaskError } from "../../../src/core/errors.ts";
 import type { Key } from "../../../src/core/key.ts";
 import type { KeyDigest, KeyRange } from "../../../src/core/key-range.ts";
-import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS, VOUCH_TIMEOUT_MS } from "../../../src/core/limits.ts";
+import { GET_HEDGE_MS, TINY_BLOB_MAX_BYTES, VOUCH_TIMEOUT_MS } from "../../../src/core/limits.ts";
 import type { ReplicaPurpose } from "../../../src/core/space-policy.ts";
 import type { UploadJournal } from "../../../src/dht/blobs/upload-journal.ts";
 import type { Cluster } from "../../../src/dht/cluster/cluster.ts";
@@ -134,7 +134,7 @@ export class SimPeer implements RemotePeer, Omit<Handlers, "askAboutAction"> {
   getTogether(key: Key): Promise<Buffer | null> | null {
     if (Number.parseInt(key.slice(-1), 16) % 2 === 1) return null;
     const { network } = this.options;
-    return this.call((node) => node.localPeer.tryReadSmall(key, GET_HEDGE_MS, BATCHED_BLOB_MAX_BYTES)).then(
+    return this.call((node) => node.localPeer.tryReadSmall(key, GET_HEDGE_MS, TINY_BLOB_MAX_BYTES)).then(
       (bytes) => bytes && network.arrived(bytes),
       () => null,
     );

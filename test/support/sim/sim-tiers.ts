@@ -26,7 +26,7 @@ export function openSimTiers(disk: SimDisk, options: SimTiersOptions): Promise<D
   const { random, process = disk.start(), through = (files) => files, ...rest } = options;
   const clock = new ManualClock();
   return DiskBackend.open({
-    segmentBlobMaxBytes: 256 * 1024,
+    segmentBlobMaxBytes: 512 * 1024,
     onNotice: () => undefined,
     ...rest,
     root: SIM_ROOT,

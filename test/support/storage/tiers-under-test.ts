@@ -23,7 +23,7 @@ export function openWithSegments(
     random: new SystemRandom(),
     clock,
     onNotice: () => undefined,
-    segmentBlobMaxBytes: 256 * 1024,
+    segmentBlobMaxBytes: 512 * 1024,
     compactionRate: new RateLimit(Number.POSITIVE_INFINITY, clock),
     ...more,
   });

@@ -5,14 +5,14 @@ import { pipeline } from "node:stream/promises";
 import { setImmediate as turn } from "node:timers/promises";
 import type { BusboyConfig, BusboyHeaders, BusboyInstance } from "@fastify/busboy";
 import { asCaskError, CaskError } from "../../../core/errors.ts";
-import { CACHED_UPLOAD_MAX_BYTES, KIB, MIB, UPLOAD_BUFFER_BYTES } from "../../../core/limits.ts";
-import { freeAlone } from "../../../core/memory/buffer-pool.ts";
-import { BufferWriter } from "../../../core/memory/buffer-writer.ts";
+import { CACHED_UPLOAD_MAX_BYTES, KIB, MIB, WHOLE_BLOB_MAX_BYTES } from "../../../core/limits.ts";
+import { releaseBuffer } from "../../../core/memory/buffer-pool.ts";
+import type { BufferWriter } from "../../../core/memory/buffer-writer.ts";
 import { late } from "../../../core/runtime/late.ts";
 import type { Upload } from "../../../dht/blobs/put.ts";
 import type { UploadBody } from "../../../dht/replica/staged-upload.ts";
 import { inBuffers, inOneBuffer } from "../../../dht/replica/upload-buffers.ts";
-import { contentLength, type ReadOptions, readBytes, readChunks, receivedChunks } from "./read-body.ts";
+import { contentLength, type ReadOptions, readBytes, readInto, receivedChunks } from "./read-body.ts";
 import { holdMemory } from "./request-memory.ts";
 import { fileOfSimpleForm } from "./simple-form.ts";
 
@@ -35,22 +35,22 @@ const USUAL_FIELDS_BYTES = 8 * KIB;
 /** Text outside of Latin-1 takes two bytes for each character. */
 const LONG_FIELDS_BYTES = 2 * FIELDS_MAX_BYTES;
 
-export type UploadOfUnknownKey = UploadBody & Pick<Upload, "sizeBytes" | "complete">;
+export type UploadOfUnknownKey = UploadBody & Pick<Upload, "sizeBytes" | "isSmall" | "complete">;
 
 /** The file named `file`, which must be the only one. Small forms are parsed as a whole, which is much faster. */
 export async function formUpload(req: IncomingMessage, options: ReadOptions): Promise<UploadOfUnknownKey> {
   const length = contentLength(req) ?? Number.POSITIVE_INFINITY;
-  const whole = { sizeBytes: undefined, complete: async () => undefined };
+  const whole = { sizeBytes: undefined, isSmall: true, complete: async () => undefined };
   if (length <= CACHED_UPLOAD_MAX_BYTES + FORM_HEAD_MAX_BYTES) {
-    return { ...whole, whole: () => smallFile(req, length, options) };
+    return { ...whole, whole: async () => fileIn(await readBytes(req, length, options), req.headers) };
   }
   async function* streamed(): AsyncGenerator<Uint8Array> {
     const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, options));
     yield* chunks;
     await complete();
   }
-  if (length <= UPLOAD_BUFFER_BYTES + FORM_HEAD_MAX_BYTES) {
-    return { ...whole, chunks: inOneBuffer((writer) => wholeFile(req, length, options, writer), streamed) };
+  if (length <= WHOLE_BLOB_MAX_BYTES) {
+    return { ...whole, chunks: inOneBuffer((writer) => pooledFile(req, length, options, writer), streamed) };
   }
   const { chunks, complete } = await streamedFile(req.headers, receivedChunks(req, options));
   return { sizeBytes: undefined, chunks: inBuffers(chunks), complete };
@@ -101,44 +101,39 @@ export async function readForm(req: IncomingMessage, options: ReadOptions): Prom
   return { fields, upload, ...file };
 }
 
-async function smallFile(req: IncomingMessage, length: number, options: ReadOptions): Promise<Buffer> {
-  const body = await readBytes(req, length, options);
-  return fileOfSimpleForm(body, req.headers["content-type"]) ?? Buffer.concat(await fileIn([body], req.headers));
-}
-
-/** Reads the file of a medium form, into the buffer `into` if it fits. */
-async function wholeFile(
-  req: IncomingMessage,
-  length: number,
-  options: ReadOptions,
-  into: BufferWriter,
-): Promise<Buffer> {
-  const body = await readChunks(req, length, options);
-  const chunks = await fileIn(body, req.headers);
-  const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-  const writer = sizeBytes <= into.capacity ? into : BufferWriter.allocate(sizeBytes);
-  for (const chunk of chunks) writer.append(chunk);
-  // Left to the garbage collector, the memory of the form would cost more than the copy.
-  for (const chunk of body) freeAlone(chunk);
-  return writer.seal();
+/** Reads a form into a pooled buffer. The caller must release the file, which is usually a part of that buffer. */
+async function pooledFile(req: IncomingMessage, length: number, options: ReadOptions, into: BufferWriter) {
+  const form = await readInto(into, req, length, options);
+  let file: Buffer | undefined;
+  try {
+    file = await fileIn(form, req.headers);
+    return file;
+  } finally {
+    if (file?.buffer !== form.buffer) releaseBuffer(form);
+  }
 }
 
 /**
  * Extracts the file from a form that is already in memory. A stream pipeline would take longer than the rest of the
  * upload.
  */
-function fileIn(body: readonly Uint8Array[], headers: IncomingHttpHeaders): Promise<Uint8Array[]> {
+function fileIn(form: Buffer, headers: IncomingHttpHeaders): Buffer | Promise<Buffer> {
+  const simple = fileOfSimpleForm(form, headers["content-type"]);
+  if (simple) return simple;
   return new Promise((resolve, reject) => {
-    let chunks: Uint8Array[] | undefined;
+    let chunks: Buffer[] | undefined;
     const parser = openParser(headers, ({ file }) => {
       chunks = [];
-      file.on("data", (chunk: Uint8Array) => chunks?.push(chunk));
+      file.on("data", (chunk: Buffer) => chunks?.push(chunk));
     });
     parser.on("error", (error) => reject(malformed(error)));
-    parser.once("finish", () => (chunks ? resolve(chunks) : reject(noFile())));
-    for (const chunk of body) parser.write(chunk);
-    parser.end();
+    parser.once("finish", () => (chunks ? resolve(joined(chunks)) : reject(noFile())));
+    parser.end(form);
   });
+}
+
+function joined(chunks: readonly Buffer[]): Buffer {
+  return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
 }
 
 async function streamedFile(

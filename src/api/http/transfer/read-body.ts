@@ -145,13 +145,6 @@ export async function readInto(
   return writer.seal();
 }
 
-/** Like `readInto`, but returns the chunks as they arrived, for a caller that holds a pooled buffer for them. */
-export async function readChunks(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer[]> {
-  const chunks: Buffer[] = [];
-  await receive(req, maxBytes, options, (chunk) => void chunks.push(chunk)).done;
-  return chunks;
-}
-
 interface Receiving {
   readonly done: Promise<void>;
   cancel(error: CaskError): void;

@@ -5,10 +5,11 @@ import { type Key, keyOfHex } from "../../../core/key.ts";
 import { CACHED_UPLOAD_MAX_BYTES } from "../../../core/limits.ts";
 import { releaseBuffer } from "../../../core/memory/buffer-pool.ts";
 import type { BufferWriter } from "../../../core/memory/buffer-writer.ts";
+import { STREAM_BUFFERS } from "../../../core/memory/pools.ts";
 import type { Upload } from "../../../dht/blobs/put.ts";
 import { HEADER } from "../../../dht/peer/protocol.ts";
 import type { UploadBody } from "../../../dht/replica/staged-upload.ts";
-import { inOneBuffer, poolFor } from "../../../dht/replica/upload-buffers.ts";
+import { inOneBuffer } from "../../../dht/replica/upload-buffers.ts";
 import { isSmall } from "../../../dht/replica/verify.ts";
 import { expectedMd5, md5Mismatch } from "./content-md5.ts";
 import { formUpload, type UploadOfUnknownKey } from "./form-upload.ts";
@@ -130,7 +131,7 @@ function rawBody(req: IncomingMessage, length: number | undefined, timing: ReadT
   if (!length) return { chunks: received() };
   if (length <= CACHED_UPLOAD_MAX_BYTES) return { whole: () => collected(req, length, timing) };
   if (isSmall(length)) return { chunks: inOneBuffer((writer) => collected(req, length, timing, writer), received) };
-  return { chunks: counted(receivedChunks(req, timing, { pool: poolFor(length) }), length) };
+  return { chunks: counted(receivedChunks(req, timing, { pool: STREAM_BUFFERS }), length) };
 }
 
 /** Returns the same body, and passes its bytes to `update` while they are read. */

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError } from "../../../core/errors.ts";
-import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../../core/limits.ts";
+import { GET_HEDGE_MS, TINY_BLOB_MAX_BYTES } from "../../../core/limits.ts";
+import { freeAlone } from "../../../core/memory/buffer-pool.ts";
 import { REPLICA_PURPOSES, type ReplicaPurpose } from "../../../core/space-policy.ts";
 import {
   ASKED_MAX_BYTES,
@@ -19,7 +20,8 @@ import type { PeerContext } from "../../serving/blob-context.ts";
 /** Stores each blob independently: one that is refused does not affect the others. */
 export async function putBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const purpose = acceptedPurpose(context, req);
-  const items = decodeBatch(await readBytes(req, BATCH_BODY_MAX_BYTES, context));
+  const body = await readBytes(req, BATCH_BODY_MAX_BYTES, context);
+  const items = decodeBatch(body);
   const copies = await Promise.all(
     items.map(({ key, bytes }) =>
       context.localPeer.put(key, sourceOfBytes(bytes), undefined, purpose).catch((error: unknown): BatchOutcome => {
@@ -30,13 +32,14 @@ export async function putBatch(context: PeerContext, req: IncomingMessage, res: 
     ),
   );
   sendJson(res, 200, { copies });
+  if (copies.every((copy) => "store" in copy)) freeAlone(body); // a write that has timed out may still read it
 }
 
 /** Returns the small blobs that this node can read at once, and null for the others. */
 export async function fetchBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const keys = decodeAsked(await readBytes(req, ASKED_MAX_BYTES, context));
   const copies = await Promise.all(
-    keys.map((key) => context.localPeer.tryReadSmall(key, GET_HEDGE_MS, BATCHED_BLOB_MAX_BYTES)),
+    keys.map((key) => context.localPeer.tryReadSmall(key, GET_HEDGE_MS, TINY_BLOB_MAX_BYTES)),
   );
   const body = encodeReplicas(copies);
   res.writeHead(200, { "content-type": "application/octet-stream", "content-length": body.length }).end(body);

@@ -30,13 +30,13 @@ import { BlobIndex } from "../segments/blob-index.ts";
 import { type Compacted, Compaction } from "../segments/compaction.ts";
 import { generationOfRecord, type RecordLocation } from "../segments/record-format.ts";
 import { Segments } from "../segments/segments.ts";
-import { AdoptedBytes } from "./adopted-bytes.ts";
 import { BALLAST_STEP_BYTES } from "./ballast.ts";
 import { emptiedFiles } from "./emptied-files.ts";
 import { FileStore, type FileStoreOptions } from "./file-store.ts";
 import { HiddenLimit } from "./hidden-limit.ts";
 import { mergeKeys } from "./merge-keys.ts";
 import { writeSettings } from "./open-folder.ts";
+import { SmallStage } from "./small-stage.ts";
 
 export interface DiskBackendOptions extends FileStoreOptions {
   readonly clock: Pick<Clock, "nowMs" | "wallMs">;
@@ -153,10 +153,11 @@ export class DiskBackend implements Backend {
     return this.disk.staging.begin((key, staged) => this.commit(key, staged), isSmall ? undefined : sizeHint);
   }
 
-  tryAdopt(bytes: Uint8Array): FilledStage | null {
+  tryStageSmall(bytes: Uint8Array): FilledStage | null {
     // Until all files are listed, no key is certainly new, so each commit would need an ordinary stage anyway.
     if (this.closed || !this.allFilesListed || !this.isForSegments(bytes.length)) return null;
-    return AdoptedBytes.tryAdopt(bytes, this.disk.stageBudget, (key, held) => this.commitAdopted(key, held));
+    const memory = this.disk.staging.tryCopy(bytes);
+    return memory && new SmallStage(memory, (key, held) => this.commitSmall(key, held));
   }
 
   async get(key: Key): Promise<StoredBlob | null> {
@@ -303,9 +304,9 @@ export class DiskBackend implements Backend {
   }
 
   /** Bytes that must be compared with a replica, or may replace a file, get an ordinary stage after all. */
-  private async commitAdopted(key: Key, bytes: Uint8Array): Promise<CommitOutcome> {
+  private async commitSmall(key: Key, bytes: Uint8Array): Promise<CommitOutcome> {
     // A running change of the key may be about to store it.
-    const isAbsent = !this.mutex.isBusy(key) && !this.segments.find(key) && this.isNoFile(key);
+    const isAbsent = !this.mutex.isBusy(key) && this.index.lacks(key);
     if (!isAbsent) return this.commitCopy(key, bytes);
     try {
       await this.change(key, () => this.segments.store(key, bytes, null));

@@ -77,11 +77,6 @@ export class FileStore {
     return this.options.files;
   }
 
-  /** The memory of the uploads that wait for the disk. */
-  get stageBudget(): ByteBudget {
-    return this.options.stageBudget;
-  }
-
   get layout(): Layout {
     return this.root.layout;
   }

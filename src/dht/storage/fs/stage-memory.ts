@@ -1,15 +1,16 @@
-import { KIB, WHOLE_BLOB_MAX_BYTES } from "../../../core/limits.ts";
-import { type BufferPool, releaseBuffer } from "../../../core/memory/buffer-pool.ts";
+import { KIB, PACKED_BLOB_MAX_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../../core/limits.ts";
+import { type BufferPool, isPooled, releaseBuffer } from "../../../core/memory/buffer-pool.ts";
 import { BufferWriter } from "../../../core/memory/buffer-writer.ts";
 import type { ByteBudget } from "../../../core/memory/byte-budget.ts";
 
-/** From this size on, a stage uses a pooled buffer if one is free. */
-export const POOLED_STAGE_MIN_BYTES = 256 * KIB;
-
+/** Each stage is charged this much, because a tiny blob that waits also holds promises and locks. */
 const FIRST_BUFFER_BYTES = 4 * KIB;
 const NOTHING = Buffer.alloc(0);
 
-/** The bytes of a small staged upload. They are always a copy, because other requests may be reading the original. */
+/**
+ * The bytes of a small staged upload. They are always a copy, because other requests may be reading the original. Their
+ * memory is freed with the stage: left to the garbage collector, it would cause a full collection for each few uploads.
+ */
 export class StageMemory {
   private readonly budget: ByteBudget;
   private readonly pool: BufferPool;
@@ -44,9 +45,14 @@ export class StageMemory {
     return this.sealed;
   }
 
-  /** Must be called exactly once. */
+  /** For a reader that may keep the bytes, or release them. */
+  copy(): Buffer {
+    return Buffer.from(this.bytes());
+  }
+
+  /** Must be called exactly once, when neither the disk nor a socket reads the bytes any more. */
   release(): void {
-    releaseBuffer(this.bytes());
+    free(this.bytes());
     this.budget.give(this.capacity);
   }
 
@@ -56,15 +62,16 @@ export class StageMemory {
     if (!writer) return undefined;
     const earlier = this.bytes();
     writer.append(earlier);
-    releaseBuffer(earlier);
+    free(earlier);
     this.sealed = NOTHING;
     this.writer = writer;
     this.capacity = writer.capacity;
     return writer;
   }
 
+  /** A blob that is too large for a segment is written from such a buffer with direct I/O. */
   private takePooled(neededBytes: number): BufferWriter | undefined {
-    const writer = neededBytes >= POOLED_STAGE_MIN_BYTES ? this.pool.take() : null;
+    const writer = neededBytes > PACKED_BLOB_MAX_BYTES ? this.pool.take() : null;
     if (writer && this.budget.tryTake(writer.capacity - this.capacity)) return writer;
     writer?.discard();
     return undefined;
@@ -72,8 +79,15 @@ export class StageMemory {
 
   /** Memory grows by doubling, so that slow clients use little. */
   private allocate(neededBytes: number): BufferWriter | undefined {
-    let capacity = Math.max(this.capacity, FIRST_BUFFER_BYTES);
-    while (capacity < neededBytes) capacity = Math.min(2 * capacity, WHOLE_BLOB_MAX_BYTES);
-    return this.budget.tryTake(capacity - this.capacity) ? BufferWriter.allocate(capacity) : undefined;
+    const capacity = Math.min(Math.max(neededBytes, 2 * this.capacity, FIRST_BUFFER_BYTES), WHOLE_BLOB_MAX_BYTES);
+    if (!this.budget.tryTake(capacity - this.capacity)) return undefined;
+    // With a spare byte, the bytes are always a slice. So `inOwnMemory` copies them for whoever keeps them, as the cache
+    // does, and `freeAlone` leaves them alone.
+    return new BufferWriter(Buffer.allocUnsafeSlow(capacity + 1).subarray(0, capacity));
   }
+}
+
+function free(bytes: Buffer): void {
+  if (isPooled(bytes)) releaseBuffer(bytes);
+  else if (bytes !== NOTHING) (bytes.buffer as ArrayBuffer).transfer(0);
 }

@@ -114,9 +114,7 @@ export class DiskStage implements Stage, StagedBytes {
   async *read(): AsyncGenerator<Uint8Array> {
     if (this.released) throw ended();
     if (this.memory) {
-      // Callers may release what they get, but a pooled buffer belongs to this stage.
-      const bytes = this.memory.bytes();
-      if (this.size > 0) yield isPooled(bytes) ? Buffer.from(bytes) : bytes;
+      if (this.size > 0) yield this.memory.copy();
     } else if (this.handle) {
       const { readBudget } = this.options;
       yield* readRange({
@@ -197,18 +195,16 @@ export class DiskStage implements Stage, StagedBytes {
     }
   }
 
-  /** A pooled buffer is kept for readers, because a file that was opened for direct I/O can't be read. */
+  /** The memory is kept, because batches may wait with its bytes, and a file that is open for direct I/O can't be read. */
   private async spillAll(): Promise<void> {
     const path = this.newPath();
     const { direct } = this.options;
     const bytes = this.memory?.bytes();
-    const isKept = bytes !== undefined && isPooled(bytes);
-    if (direct && isKept) {
+    if (direct && bytes && isPooled(bytes)) {
       this.path = path;
       this.handle = (await direct.create(path, bytes)) ?? undefined;
     }
     if (!this.handle) await this.spill(path);
-    if (!isKept) this.dropMemory();
   }
 
   /** Writes the bytes to a file. They stay in memory until then. */

@@ -5,6 +5,7 @@ import { BufferPool } from "../../../core/memory/buffer-pool.ts";
 import { InFlight } from "../../../core/memory/in-flight.ts";
 import { stageReserveOf } from "../../../core/space-policy.ts";
 import type { Space, Stage } from "../backend.ts";
+import { StageMemory } from "./stage-memory.ts";
 import { DiskStage, type DiskStageOptions } from "./staged-file.ts";
 import { storageFailure } from "./storage-error.ts";
 
@@ -43,6 +44,12 @@ export class Staging {
     const stage = new DiskStage({ ...this.options, pool: this.pool, large, diskSpace, commit, onEnd });
     const remove = this.stages.add(stage);
     return stage;
+  }
+
+  /** Returns null if the memory of stages is used up. */
+  tryCopy(bytes: Uint8Array): StageMemory | null {
+    const memory = new StageMemory(this.options.budget, this.pool);
+    return memory.tryAppend(bytes) ? memory : null;
   }
 
   async abortAll(): Promise<void> {

@@ -31,6 +31,11 @@ export class BlobIndex implements KeySet {
     return this.table.payload(key, decodePlace);
   }
 
+  /** Whether the blob is in no segment, and is not known as a file. */
+  lacks(key: Key): boolean {
+    return !this.table.has(key);
+  }
+
   mayBeFile(key: Key): boolean {
     return this.table.has(key) && this.place(key) === null;
   }

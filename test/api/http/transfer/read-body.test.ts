@@ -2,13 +2,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { PassThrough, Readable } from "node:stream";
-import {
-  type ReadTiming,
-  readBytes,
-  readChunks,
-  readInto,
-  receivedChunks,
-} from "../../../../src/api/http/transfer/read-body.ts";
+import { type ReadTiming, readBytes, readInto, receivedChunks } from "../../../../src/api/http/transfer/read-body.ts";
 import { BufferWriter } from "../../../../src/core/memory/buffer-writer.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
 import { isPending, stub } from "../../../support/fakes/stub.ts";
@@ -189,7 +183,9 @@ test("a stream of chunks that breaks leaves no timer", async () => {
 
 test("a body that was rejected leaves no listeners", async () => {
   const body = Readable.from([Buffer.alloc(10), Buffer.alloc(1)]);
-  await expect(readChunks(stub(body), 10, { readTimeoutMs: TIMEOUT_MS, clock })).rejects.toMatchObject({
+  await expect(
+    readInto(BufferWriter.allocate(10), stub(body), 10, { readTimeoutMs: TIMEOUT_MS, clock }),
+  ).rejects.toMatchObject({
     code: "TOO_LARGE",
   });
   expect(body.listenerCount("data")).toBe(0);

@@ -9,7 +9,7 @@ import type { PeerContext } from "../../../../src/api/serving/blob-context.ts";
 import { SystemClock } from "../../../../src/core/async/clock.ts";
 import { CaskError } from "../../../../src/core/errors.ts";
 import { keyOfBytes } from "../../../../src/core/key.ts";
-import { BATCHED_BLOB_MAX_BYTES, GET_HEDGE_MS } from "../../../../src/core/limits.ts";
+import { GET_HEDGE_MS, TINY_BLOB_MAX_BYTES } from "../../../../src/core/limits.ts";
 import { silentLogger } from "../../../../src/core/log.ts";
 import { decodeReplicas, encodeAsked, encodeBatch } from "../../../../src/dht/peer/batch-protocol.ts";
 import { answeringChallenges } from "../../../../src/dht/peer/proof.ts";
@@ -138,7 +138,7 @@ test("answers a batched fetch only with blobs that one read returns, and leaves 
   const body = encodeAsked([KEY, keyOfBytes(Buffer.from("absent"))]) as Uint8Array<ArrayBuffer>;
   const read = jest.spyOn(store, "tryReadSmall");
   const answer = await local("fetch/", { method: "POST", body });
-  expect(read).toHaveBeenCalledWith(KEY, GET_HEDGE_MS, BATCHED_BLOB_MAX_BYTES);
+  expect(read).toHaveBeenCalledWith(KEY, GET_HEDGE_MS, TINY_BLOB_MAX_BYTES);
   expect(decodeReplicas(Buffer.from(await answer.arrayBuffer()), 2)).toEqual([null, null]);
 });
 

@@ -5,13 +5,13 @@ import { CaskError } from "../../../src/core/errors.ts";
 import { type Key, keyOfBytes } from "../../../src/core/key.ts";
 import { MIB } from "../../../src/core/limits.ts";
 import { silentLogger } from "../../../src/core/log.ts";
-import { BufferPool, releaseBuffer } from "../../../src/core/memory/buffer-pool.ts";
 import { ByteBudget } from "../../../src/core/memory/byte-budget.ts";
 import { sourceOfBytes } from "../../../src/dht/peer/peer.ts";
 import { LocalPeer } from "../../../src/dht/replica/local-peer.ts";
 import { receiveUpload } from "../../../src/dht/replica/staged-upload.ts";
 import { WriteState } from "../../../src/dht/replica/write-state.ts";
 import type { FilledStage } from "../../../src/dht/storage/backend.ts";
+import { BlobCache } from "../../../src/dht/storage/blob-cache.ts";
 import { HiddenLimit } from "../../../src/dht/storage/disk/hidden-limit.ts";
 import { systemFiles } from "../../../src/dht/storage/fs/file-system.ts";
 import { Layout } from "../../../src/dht/storage/fs/layout.ts";
@@ -20,7 +20,6 @@ import { Segments } from "../../../src/dht/storage/segments/segments.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { IDLE, unwired } from "../../support/fakes/unwired.ts";
 import { TemporaryFolders } from "../../support/processes/temporary-folder.ts";
-import { pooledBytes } from "../../support/storage/pooled-bytes.ts";
 import { bytesOf, collect, fetchBlob, storeBlob } from "../../support/storage/store-blob.ts";
 import { openWithSegments } from "../../support/storage/tiers-under-test.ts";
 
@@ -37,10 +36,10 @@ async function open(options = {}, { isListed = true } = {}) {
   if (isListed) await backend.load();
 }
 
-const adopt = (bytes = BYTES) => backend.tryAdopt(bytes) as FilledStage;
+const stageSmall = (bytes = BYTES) => backend.tryStageSmall(bytes) as FilledStage;
 
 function store(bytes = BYTES, key = keyOfBytes(bytes)) {
-  const stage = adopt(bytes);
+  const stage = stageSmall(bytes);
   return stage.commit(key).finally(() => stage.abort());
 }
 
@@ -55,22 +54,19 @@ afterEach(async () => {
 });
 afterAll(() => folders.removeAll());
 
-test.each([0, 100, 256 * 1024])(
-  "%i adopted bytes are read, stored durably, and known to the inventory",
-  async (size) => {
-    const bytes = bytesOf(size);
-    await open();
-    const stage = adopt(bytes);
-    expect(await stage.commit(keyOfBytes(bytes))).toBe("stored");
-    await expect(stage.commit(keyOfBytes(bytes))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
-    expect(await collect(stage.read())).toEqual(bytes);
-    await stage.abort();
-    expect([backend.lacks(keyOfBytes(bytes)), backend.added]).toEqual([false, { count: 1, bytes: size }]);
-    await backend.close();
-    await open();
-    expect(await fetchBlob(backend, keyOfBytes(bytes))).toEqual(bytes);
-  },
-);
+test.each([0, 100, 512 * 1024])("%i bytes are read, stored durably, and known to the inventory", async (size) => {
+  const bytes = bytesOf(size);
+  await open();
+  const stage = stageSmall(bytes);
+  expect(await stage.commit(keyOfBytes(bytes))).toBe("stored");
+  await expect(stage.commit(keyOfBytes(bytes))).rejects.toMatchObject({ code: "STORAGE_FAILED" });
+  expect(await collect(stage.read())).toEqual(bytes);
+  await stage.abort();
+  expect([backend.lacks(keyOfBytes(bytes)), backend.added]).toEqual([false, { count: 1, bytes: size }]);
+  await backend.close();
+  await open();
+  expect(await fetchBlob(backend, keyOfBytes(bytes))).toEqual(bytes);
+});
 
 test("other bytes are compared with a replica that is there, or is just being stored", async () => {
   await open();
@@ -91,28 +87,29 @@ test("a damaged file of the same key is replaced", async () => {
 });
 
 test.each([
-  ["are too large for a segment", {}, () => bytesOf(300_000)],
+  ["are too large for a segment", {}, () => bytesOf(512 * 1024 + 1)],
   ["would need a segment although these are off", { segmentBlobMaxBytes: 0 }, () => BYTES],
-])("no bytes are adopted that %s", async (_why, options, bytes) => {
+])("no small stage is made for bytes that %s", async (_why, options, bytes) => {
   await open(options);
-  expect(backend.tryAdopt(bytes())).toBeNull();
+  expect(backend.tryStageSmall(bytes())).toBeNull();
 });
 
-test("no bytes are adopted before the files are listed", async () => {
+test("no small stage is made before the files are listed", async () => {
   await open({}, { isListed: false });
-  expect(backend.tryAdopt(BYTES)).toBeNull();
+  expect(backend.tryStageSmall(BYTES)).toBeNull();
 });
 
-test("only a slice or a pooled buffer is copied, so that no more is kept than is charged", async () => {
+test("the stage has its own copy, which is freed with it, but not under the cache or a reader", async () => {
   await open();
-  const whole = Buffer.alloc(100_000);
-  const pooled = pooledBytes(new BufferPool(100, 1), BYTES);
-  const stages = [whole, whole.subarray(0, 100), pooled].map((bytes) => adopt(bytes));
-  releaseBuffer(pooled);
-  expect(stages[0]?.inMemory?.()).toBe(whole);
-  expect(stages[1]?.inMemory?.()?.buffer.byteLength).toBe(100);
-  expect(stages[2]?.inMemory?.()).toEqual(BYTES);
-  for (const stage of stages) await stage.abort();
+  const original = Buffer.from(bytesOf(100_000));
+  const stage = stageSmall(original);
+  original.fill(0);
+  const held = stage.inMemory?.() as Buffer;
+  const cache = new BlobCache(MIB);
+  cache.put(KEY, held);
+  const read = await Array.fromAsync(stage.read());
+  await stage.abort();
+  expect([held.length, cache.get(KEY), ...read]).toEqual([0, bytesOf(100_000), bytesOf(100_000)]);
 });
 
 test("uploads and replicas give their memory back, whether they are stored, known or refused", async () => {
@@ -121,7 +118,7 @@ test("uploads and replicas give their memory back, whether they are stored, know
   const log = silentLogger();
   const writes = new WriteState(stub({ ...IDLE.writes, backend, writeable: true, keepFreeBytes: 0, clock, log }));
   const peer = new LocalPeer(stub({ ...IDLE.localPeer, backend, writes, clock, log }));
-  const adopted = jest.spyOn(backend, "tryAdopt");
+  const staged = jest.spyOn(backend, "tryStageSmall");
   async function upload(bytes: Buffer, key: Key) {
     const body = { whole: async () => bytes, sizeBytes: undefined, expected: undefined, complete: jest.fn() };
     using received = await receiveUpload({ ...body, backend, maxBytes: MIB });
@@ -130,7 +127,7 @@ test("uploads and replicas give their memory back, whether they are stored, know
   expect(await peer.put(KEY, sourceOfBytes(BYTES))).toMatchObject({ outcome: "stored" });
   expect(await upload(BYTES, KEY)).toMatchObject({ outcome: "known" });
   await expect(upload(bytesOf(100, 2), KEY)).rejects.toMatchObject({ code: "KEY_COLLISION" });
-  expect(adopted.mock.results.map(({ value }) => value?.sizeBytes)).toEqual([100, 100, 100]);
+  expect(staged.mock.results.map(({ value }) => value?.sizeBytes)).toEqual([100, 100, 100]);
 });
 
 test("bytes that wait for a hanging segment use up the memory of stages, and further blobs become files", async () => {
@@ -138,22 +135,22 @@ test("bytes that wait for a hanging segment use up the memory of stages, and fur
   await open();
   const hanging = Promise.withResolvers<void>();
   jest.spyOn(Segments.prototype, "store").mockReturnValue(hanging.promise);
-  const stage = adopt();
+  const stage = stageSmall();
   void stage.commit(KEY);
   const aborting = stage.abort();
   expect(await storeBlob(backend, bytesOf(100, 2))).toMatchObject({ outcome: "stored" });
-  expect(backend.tryAdopt(bytesOf(100, 3))).toBeNull();
+  expect(backend.tryStageSmall(bytesOf(100, 3))).toBeNull();
   hanging.resolve();
   await Promise.all([aborting, stage.abort()]);
 });
 
 test("nothing is stored after an abort, or once the backend is closed", async () => {
   await open();
-  const aborted = adopt();
+  const aborted = stageSmall();
   await aborted.abort();
   await expect(aborted.commit(KEY)).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   expect(await backend.stat(KEY)).toBeNull();
-  const late = adopt();
+  const late = stageSmall();
   await backend.close();
   await expect(late.commit(KEY)).rejects.toMatchObject({ code: "STORAGE_FAILED" });
   await late.abort();
@@ -161,7 +158,7 @@ test("nothing is stored after an abort, or once the backend is closed", async ()
   expect(await backend.stat(KEY)).toBeNull();
 });
 
-test("a disk that refuses adopted bytes is tested for a hidden limit", async () => {
+test("a disk that refuses a small stage is tested for a hidden limit", async () => {
   await open();
   const noted = jest.spyOn(HiddenLimit.prototype, "noteFailedWrite");
   jest.spyOn(Segments.prototype, "store").mockRejectedValue(new CaskError("NO_SPACE", "full"));
