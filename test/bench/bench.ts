@@ -4,7 +4,7 @@
  * nginx if it is installed. The servers take turns within each round, so compare only ratios of one
  * run, not figures of two runs. Uploads are also compared with the speed of the disk. wrk generates
  * the load, and curl that of large uploads. `--main` is the built node, and each `--against` adds
- * another build of it. The rows of replicated.ts and apis.ts follow.
+ * another build of it. The rows of replicated.ts, setups.ts and apis.ts follow.
  */
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -25,6 +25,7 @@ const SETS = {
   "1m": { bytes: 2 ** 20, count: 24 },
   "100m": { bytes: 100 * 2 ** 20, count: 1 },
   cold4k: { bytes: 4_096, count: 4_096 },
+  cold300k: { bytes: 307_200, count: 80 },
   cold1m: { bytes: 2 ** 20, count: 24 },
 } as const;
 type SetName = keyof typeof SETS;
@@ -44,6 +45,7 @@ const WORKS: readonly Work[] = [
   { name: "get1m", what: "GET 1 MiB", connections: 16, get: "1m", home: "warm" },
   { name: "get100m", what: "GET 100 MiB", connections: 1, get: "100m", home: "warm" },
   { name: "cold4k", what: "GET 4 KiB, ten times the cache", connections: 64, get: "cold4k", home: "cold" },
+  { name: "cold300k", what: "GET 300 KiB, ten times the cache", connections: 16, get: "cold300k", home: "cold" },
   { name: "cold1m", what: "GET 1 MiB, ten times the cache", connections: 16, get: "cold1m", home: "cold" },
   { name: "far4k", what: "GET 4 KiB from a node without a replica", connections: 64, get: "cold4k", home: "far" },
   { name: "put4k", what: "POST 4 KiB", connections: 64, post: 4_096, home: "warm" },
@@ -90,6 +92,7 @@ try {
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
 }
 await import("./replicated.ts");
+await import("./setups.ts");
 await import("./apis.ts");
 
 type Build = Parameters<typeof startNode>[0];

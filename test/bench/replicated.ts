@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { KIB, MIB } from "../../src/core/limits.ts";
 import { SeededRandom } from "../support/fakes/seeded-random.ts";
 import { hasSeaweed, startSeaweed } from "./seaweed.ts";
-import { type NodeOptions, type Server, startNodes } from "./servers.ts";
+import { asOne, type NodeOptions, type Server, startNodes } from "./servers.ts";
 import { buildsIn, isChosen, type Row, SEED, takeTurns } from "./turns.ts";
 import { type Load, runWrk } from "./wrk.ts";
 
@@ -55,13 +55,7 @@ const WORKS: readonly Work[] = [
 type Cluster = Server & { readonly volumes?: readonly number[] };
 
 async function startCask(build: NodeOptions): Promise<Cluster> {
-  const nodes = await startNodes({ ...build, settings: { CASK_REPLICATION: "3" } }, 3);
-  return {
-    name: build.name,
-    url: (nodes[0] as Server).url,
-    pids: nodes.flatMap(({ pids }) => pids),
-    stop: async () => void (await Promise.all(nodes.map((node) => node.stop()))),
-  };
+  return asOne(build.name, await startNodes({ ...build, settings: { CASK_REPLICATION: "3" } }, 3));
 }
 
 /** Each row has new servers, because all rows together would fill the disk. */

@@ -94,8 +94,9 @@ export const PROGRAMS: readonly Program[] = [
 const at = (port: number) => `127.0.0.1:${port}`;
 
 /** Starts those that are installed. They may need some seconds until they accept files. */
-export async function startS3Servers(parent: string, key: Key): Promise<Server[]> {
-  const installed = PROGRAMS.filter(({ command, version }) => spawnSync(command, version).status === 0);
+export async function startS3Servers(parent: string, key: Key, only?: readonly string[]): Promise<Server[]> {
+  const wanted = PROGRAMS.filter(({ command }) => only?.includes(command) ?? true);
+  const installed = wanted.filter(({ command, version }) => spawnSync(command, version).status === 0);
   return Promise.all(
     installed.map(async ({ name, command, start, prepare }) => {
       const folder = join(parent, command);

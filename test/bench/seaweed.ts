@@ -3,7 +3,7 @@ import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { until } from "../support/processes/processes.ts";
-import { type Server, serverOf } from "./servers.ts";
+import { asOne, type Server, serverOf } from "./servers.ts";
 
 /** SeaweedFS writes to several volumes at once. So many are its default for three copies. */
 const VOLUME_COUNT = 3;
@@ -34,21 +34,13 @@ export async function startSeaweed(parent: string): Promise<Seaweed> {
   };
   const master = start("master", "-mdir", "-peers=none");
   const holders = [1, 2, 3].map(() => start("volume", "-dir", `-master=${master.address}`, `-max=${VOLUME_COUNT}`));
-  const all = [master, ...holders];
+  const all = asOne("SeaweedFS, which syncs one of three", [...holders, master]);
 
-  const stop = async () => void (await Promise.all(all.map((server) => server.stop())));
   const grow = async () => (await fetch(`${master.url}/vol/grow?replication=${REPLICATION}&count=${VOLUME_COUNT}`)).ok;
   await until("SeaweedFS has made its volumes", grow).catch(async (error: unknown) => {
-    await stop();
+    await all.stop();
     throw error;
   });
-  const { url } = holders[0] as Server;
-  const { Volumes: volumes } = (await (await fetch(`${url}/status`)).json()) as { Volumes: { Id: number }[] };
-  return {
-    name: "SeaweedFS, which syncs one of three",
-    url,
-    volumes: volumes.map(({ Id: id }) => id),
-    pids: all.flatMap(({ pids }) => pids),
-    stop,
-  };
+  const { Volumes: volumes } = (await (await fetch(`${all.url}/status`)).json()) as { Volumes: { Id: number }[] };
+  return { ...all, volumes: volumes.map(({ Id: id }) => id) };
 }

@@ -1,9 +1,10 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { Agent, fetch } from "undici";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { until } from "../support/processes/processes.ts";
 
@@ -40,7 +41,8 @@ export async function startNodes(
   settingsOf: (index: number) => NodeOptions["settings"] = () => ({}),
 ): Promise<Server[]> {
   const ports = await freePorts(2 * count);
-  const urls = ports.slice(0, count).map((port) => `http://127.0.0.1:${port}`);
+  const authority = options.settings?.["CASK_SSL_CA"];
+  const urls = ports.slice(0, count).map((port) => `${authority ? "https" : "http"}://127.0.0.1:${port}`);
   const servers = urls.map((url, i) => {
     const others = urls.filter((other) => other !== url).join(",");
     const env = {
@@ -66,14 +68,28 @@ export async function startNodes(
   });
   const secret = options.settings?.["CASK_ACCESS_KEYS"]?.split(":")[1];
   const headers = secret === undefined ? {} : { authorization: `Bearer ${secret}` };
+  const dispatcher = new Agent({ connect: authority ? { ca: readFileSync(authority) } : {} });
   for (const { url } of servers) {
     await until(`${url} has joined the others`, async () => {
-      if (count === 1) return (await fetch(`${url}/readyz`)).ok;
-      const status = (await (await fetch(`${url}/status/`, { headers })).json()) as { members: { state: string }[] };
+      if (count === 1) return (await fetch(`${url}/readyz`, { dispatcher })).ok;
+      const status = (await (await fetch(`${url}/status/`, { headers, dispatcher })).json()) as {
+        members: { state: string }[];
+      };
       return status.members.filter(({ state }) => state === "alive").length === count - 1;
     });
   }
+  await dispatcher.destroy();
   return servers;
+}
+
+/** A cluster, whose requests go to the first server. */
+export function asOne(name: string, servers: readonly Server[]): Server {
+  return {
+    name,
+    url: (servers[0] as Server).url,
+    pids: servers.flatMap(({ pids }) => pids),
+    stop: async () => void (await Promise.all(servers.map((server) => server.stop()))),
+  };
 }
 
 export async function startControl(files: string): Promise<Server> {

@@ -34,6 +34,8 @@ export type Load =
 export interface WrkOptions {
   readonly url: string;
   readonly load: Load;
+  /** For uploads. */
+  readonly headers?: Readonly<Record<string, string>>;
   readonly connections: number;
   readonly seconds: number;
   /** The processes whose CPU time is measured. */
@@ -47,9 +49,22 @@ const TICKS_PER_SECOND = 100;
 let uploads = 0;
 
 /** Runs one round with wrk, which uses one thread. Rejects if a request failed. */
-export async function runWrk({ url, load, connections, seconds, pids, folder }: WrkOptions): Promise<Round> {
+export async function runWrk(wanted: WrkOptions): Promise<Round> {
+  const { url, load, headers = {}, connections, seconds, pids, folder } = wanted;
   const before = cpuSeconds(pids);
-  const options = ["-t1", `-c${connections}`, `-d${seconds}s`, "--timeout", "30s", "-s", SCRIPT, url, "--"];
+  const headerOptions = Object.entries(headers).flatMap(([name, value]) => ["-H", `${name}: ${value}`]);
+  const options = [
+    "-t1",
+    `-c${connections}`,
+    `-d${seconds}s`,
+    "--timeout",
+    "30s",
+    ...headerOptions,
+    "-s",
+    SCRIPT,
+    url,
+    "--",
+  ];
   const output = await outputOf("wrk", [...options, ...argumentsOf(load, folder)]);
   const line = /^RESULT (.*)$/m.exec(output)?.[1];
   if (!line) throw new Error(`unexpected output of wrk: ${output}`);
