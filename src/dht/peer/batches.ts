@@ -4,6 +4,8 @@ import { BATCH_MAX_BYTES, BATCH_MAX_COUNT } from "../../core/limits.ts";
 
 export interface Batch<Item> {
   readonly sizeBytes: number;
+  /** Aborted once all callers have given up. */
+  readonly signal: AbortSignal;
   /**
    * Returns the items whose callers still wait, which may be none. A caller that has given up may have freed its item,
    * so they must be encoded at once.
@@ -19,6 +21,8 @@ export interface BatchesOptions<Item, Result> {
   readonly fewCount: number;
   /** So many batches may run at once if they are full, or have waited too long. */
   readonly concurrency: number;
+  /** Whether the node has stopped responding. Otherwise a batch that times out had a bad connection. */
+  readonly isSilent: () => boolean;
   /** Sends at the end of the event loop's turn. The busier this node is, the more items arrive in one turn. */
   readonly waitsForTurn?: boolean;
   /** Limits the wait for a running batch, whose node may be far away, or whose connection may be broken. */
@@ -33,6 +37,8 @@ interface Waiting<Item, Result> {
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
   readonly onAbort: () => void;
+  /** Set once the item is in a batch. */
+  onGivenUp?: () => void;
 }
 
 /** Combines small requests to one node. If few are running, the next does not wait for them. */
@@ -65,9 +71,13 @@ export class Batches<Item, Result> {
   add(item: Item, signal?: AbortSignal): Promise<Result> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
-    const onAbort = () => reject(signal?.reason);
+    const onAbort = () => {
+      reject(signal?.reason);
+      waiting.onGivenUp?.();
+    };
+    const waiting: Waiting<Item, Result> = { item, signal, resolve, reject, onAbort };
     signal?.addEventListener("abort", onAbort);
-    this.waiting.push({ item, signal, resolve, reject, onAbort });
+    this.waiting.push(waiting);
     this.waitingBytes += this.options.bytesOf(item);
     this.schedule();
     return promise;
@@ -122,8 +132,13 @@ export class Batches<Item, Result> {
       taken = batch.filter(isWanted);
       return taken.map(({ item }) => item);
     };
+    const unwanted = new AbortController();
+    const onGivenUp = () => {
+      if (!batch.some(isWanted)) unwanted.abort();
+    };
+    for (const each of batch) each.onGivenUp = onGivenUp;
     try {
-      const results = await this.options.send({ sizeBytes: this.bytesIn(batch), take });
+      const results = await this.options.send({ sizeBytes: this.bytesIn(batch), signal: unwanted.signal, take });
       for (const [i, { resolve, reject }] of taken.entries()) {
         const result = results[i] as Result | CaskError;
         if (result instanceof Error) reject(result);
@@ -131,8 +146,8 @@ export class Batches<Item, Result> {
       }
     } catch (error) {
       for (const { reject } of batch) reject(error);
-      // The node has stopped responding: items in the queue would wait for the same timeout again.
-      if (hasCode(error, "PEER_SLOW")) this.rejectWaiting(error);
+      // The items in the queue would wait for the same timeout again.
+      if (hasCode(error, "PEER_SLOW") && this.options.isSilent()) this.rejectWaiting(error);
     } finally {
       for (const each of batch) detach(each);
       this.active--;

@@ -117,6 +117,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
     bytesOf: () => 0, // a batch of reads is limited only by the number of keys
     fewCount: 0, // under light load, reads bypass batching, so small batches need not run in parallel
     concurrency: TINY_BATCHES_CONCURRENCY,
+    isSilent: () => this.isSilent,
   });
   private readonly wire = new Wire(this.clock, () => this.signOfLifeMs);
   private unbatchedGetCount = 0;
@@ -154,11 +155,16 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
       bytesOf: ({ bytes }) => bytes.length,
       fewCount: PUTS_ALONE_COUNT,
       concurrency: areTiny ? TINY_BATCHES_CONCURRENCY : BATCHES_CONCURRENCY,
+      isSilent: () => this.isSilent,
       waitsForTurn: true,
       waitLimit: { clock: this.clock, ms: PUT_WAIT_MAX_MS },
     });
     queues.set(purpose, batches);
     return batches;
+  }
+
+  private get isSilent(): boolean {
+    return this.clock.nowMs() - this.signOfLifeMs >= PEER_ASK_TIMEOUT_MS;
   }
 
   private putAlone(key: Key, source: BlobSource, purpose: ReplicaPurpose, signal?: AbortSignal): Promise<PutReceipt> {
@@ -247,15 +253,21 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
     return gets.add(key).catch(() => null);
   }
 
+  /** Tiny replicas wait for no others, and soon arrive, so it does not pay to announce or to abort them. */
   private sendPuts(batch: Batch<BatchItem>, purpose: ReplicaPurpose, areTiny: boolean) {
     const { sizeBytes } = batch;
     const stallMs = PEER_STALL_TIMEOUT_MS + sizeBytes / PEER_SYNC_MIN_BYTES_PER_MS;
-    return this.run(PATH.batch, { stallMs, signal: undefined, sizeBytes }, async (stall) => {
+    const signal = areTiny ? undefined : batch.signal;
+    return this.run(PATH.batch, { stallMs, signal, sizeBytes, isUrgent: areTiny }, async (stall) => {
       const { onHeaders, end } = areTiny ? this.wire.pass() : await this.wire.takeTurn(sizeBytes, stall);
       try {
         const items = batch.take();
         if (items.length === 0) return [];
-        const headers = { "content-type": "application/octet-stream", [HEADER.purpose]: purpose };
+        const headers = {
+          "content-type": "application/octet-stream",
+          [HEADER.purpose]: purpose,
+          ...(!areTiny && { [HEADER.keys]: items.map(({ key }) => key).join(",") }),
+        };
         const body = encodeBatch(items);
         const answer = await this.ask({ method: "POST", path: PATH.batch, headers, body, onHeaders }, stall);
         if (answer.statusCode !== 200) throw this.errorOfAnswer(answer);

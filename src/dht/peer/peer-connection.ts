@@ -78,6 +78,8 @@ export interface RunOptions {
   readonly signal: AbortSignal | undefined;
   /** The size of the blob, if the request sends one. */
   readonly sizeBytes?: number;
+  /** Such a transfer queues with the messages, so that it never waits for other blobs. */
+  readonly isUrgent?: boolean;
 }
 
 /**
@@ -138,10 +140,15 @@ export abstract class PeerConnection {
   }
 
   protected async run<T>(what: string, options: RunOptions, work: (stall: IdleTimeout) => Promise<T>): Promise<T> {
-    const { stallMs, signal, sizeBytes } = options;
-    const gate = this.gateFor(sizeBytes);
+    const { stallMs, signal, sizeBytes, isUrgent } = options;
+    const gate = isUrgent ? this.messages : this.gateFor(sizeBytes);
     await this.enter(gate, signal);
-    const stall = this.stallTimer(what, stallMs, signal, gate === this.messages ? this.messageTimeouts : this.timeouts);
+    const stall = this.stallTimer(
+      what,
+      stallMs,
+      signal,
+      sizeBytes === undefined ? this.messageTimeouts : this.timeouts,
+    );
     try {
       return await work(stall);
     } catch (error) {

@@ -29,6 +29,8 @@ export const HEADER = {
   blobSize: "x-cask-blob-size",
   /** In a request that stores replicas: their `ReplicaPurpose`. */
   purpose: "x-cask-purpose",
+  /** In a batch of replicas that may take long to arrive: their keys, with commas between them. */
+  keys: "x-cask-keys",
   /** In the response to a PUT: stored, known or replaced. */
   outcome: "x-cask-outcome",
   /** In `102 Processing`: "true" if the node waits for the request's bytes, and not for its disk. */

@@ -1,7 +1,14 @@
 import { LRUCache } from "lru-cache";
 import { FINGERPRINT_BYTES, Fingerprinter, fingerprintOfParts } from "../../core/hashing/fingerprinter.ts";
 import type { Key } from "../../core/key.ts";
-import { KIB, MIB, READ_BLOCK_BYTES, READ_CHUNK_BYTES, WHOLE_BLOB_MAX_BYTES } from "../../core/limits.ts";
+import {
+  KIB,
+  MIB,
+  PACKED_BLOB_MAX_BYTES,
+  READ_BLOCK_BYTES,
+  READ_CHUNK_BYTES,
+  WHOLE_BLOB_MAX_BYTES,
+} from "../../core/limits.ts";
 import { memorySizes } from "../../core/memory/budget.ts";
 import { inOwnMemory } from "../../core/memory/buffer-pool.ts";
 import type { Generation } from "../storage/backend.ts";
@@ -129,9 +136,7 @@ export class BlockFingerprints {
  * have blocks.
  */
 export function rowFingerprintOf(blob: Uint8Array | undefined): string | undefined {
-  return blob && blob.length >= 32 * KIB && blob.length <= FINGERPRINTED_BLOB_MIN_BYTES
-    ? fingerprintOf(blob)
-    : undefined;
+  return blob && blob.length >= 32 * KIB && blob.length <= PACKED_BLOB_MAX_BYTES ? fingerprintOf(blob) : undefined;
 }
 
 /** Returns the fingerprint that an object's row stores, which has 22 characters. */

@@ -15,6 +15,7 @@ const WAIT_MS = 30;
 
 interface Sent {
   readonly items: readonly BatchItem[];
+  readonly signal: AbortSignal;
   readonly answer: (receipts?: readonly Receipt[]) => void;
   readonly fail: (error: Error) => void;
 }
@@ -22,11 +23,12 @@ interface Sent {
 function setUp(fewCount = FEW, waitsForTurn = false) {
   const sent: Sent[] = [];
   const clock = new ManualClock();
-  const send = ({ take }: Batch<BatchItem>) => {
+  const node = { isSilent: true };
+  const send = ({ take, signal }: Batch<BatchItem>) => {
     const items = take();
     const { promise, resolve, reject } = Promise.withResolvers<readonly Receipt[]>();
     const stored = items.map(({ bytes }): Receipt => ({ store: Buffer.from(bytes).toString(), outcome: "stored" }));
-    sent.push({ items, answer: (receipts = stored) => resolve(receipts), fail: reject });
+    sent.push({ items, signal, answer: (receipts = stored) => resolve(receipts), fail: reject });
     return promise;
   };
   const batches = new Batches<BatchItem, PutReceipt>({
@@ -34,6 +36,7 @@ function setUp(fewCount = FEW, waitsForTurn = false) {
     bytesOf: ({ bytes }) => bytes.length,
     fewCount,
     concurrency: BATCHES_CONCURRENCY,
+    isSilent: () => node.isSilent,
     waitsForTurn,
     waitLimit: { clock, ms: WAIT_MS },
   });
@@ -44,7 +47,7 @@ function setUp(fewCount = FEW, waitsForTurn = false) {
     return receipt;
   };
   const sizes = () => sent.map(({ items }) => items.length);
-  return { sent, put, sizes, clock };
+  return { sent, put, sizes, clock, node };
 }
 
 const turns = () => new Promise(setImmediate);
@@ -211,6 +214,7 @@ test("leaves out an item that is given up while its batch waits for the wire, an
     bytesOf: (item) => item.length,
     fewCount: 0,
     concurrency: 1,
+    isSilent: () => false,
     waitsForTurn: true,
   });
   const leaving = new AbortController();
@@ -225,4 +229,27 @@ test("leaves out an item that is given up while its batch waits for the wire, an
   wire.resolve();
   expect(await ends).toMatchObject([{ value: "A" }, { reason: { message: "enough" } }, { value: "C" }]);
   expect(getEventListeners(staying.signal, "abort")).toEqual([]);
+});
+
+test("aborts a batch when the last of its callers has given up", async () => {
+  const { sent, put } = setUp(0, true);
+  const callers = [new AbortController(), new AbortController()];
+  for (const { signal } of callers) put("blob", signal);
+  await turns();
+  const abortedAfterEach = callers.map((caller) => {
+    caller.abort();
+    return sent[0]?.signal.aborted;
+  });
+  expect(abortedAfterEach).toEqual([false, true]);
+});
+
+test("goes on with the queue if a batch times out while the node answers others", async () => {
+  const { sent, put, node } = setUp(0);
+  node.isSilent = false;
+  put("first");
+  const queued = put("queued");
+  sent[0]?.fail(new CaskError("PEER_SLOW", "slow"));
+  await turns();
+  sent[1]?.answer();
+  expect(await queued).toMatchObject({ store: "queued" });
 });

@@ -73,8 +73,10 @@ test("a burst of small replicas goes out without waiting for a response", async 
 
 test("batches take turns on the wire and tell that it is busy, but tiny replicas never wait for them", async () => {
   const { peer, held, put } = setUp();
-  put(10, sourceOfBytes(Buffer.alloc(500_000)));
+  put(40, sourceOfBytes(Buffer.alloc(500_000)));
   await until(() => held.length === 5);
+  expect(held[0]?.req.headers["x-cask-keys"]).toBe(KEY);
+  put(40); // together, they are more than the requests with blobs that may run
   put(1, sourceOfBytes(Buffer.alloc(4_000)));
   await until(() => held.length === 6);
   expect(held[5]?.req.headers["content-length"]).toBe("4024");

@@ -399,6 +399,13 @@ describe("a staged upload", () => {
     expect(String(queued)).toBe("ab");
   });
 
+  test("takes the footer of an object without moving its bytes", async () => {
+    const { stage } = stageOf();
+    await stage.write(Buffer.alloc(100_000));
+    await stage.write(Buffer.alloc(2_000));
+    expect(stage.inMemory()?.buffer.byteLength).toBeLessThan(105_000);
+  });
+
   test.each([
     [524_288, 1],
     [524_289, 0],

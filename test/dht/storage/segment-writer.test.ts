@@ -86,7 +86,14 @@ test("a segment that is out of place takes no record until it is back, and no ot
   expect(on.calls.join(" ")).toBe("create write 1");
 });
 
-test("waiting records share a sync up to 1 MiB, and a full segment is closed", async () => {
+test("waiting records share a sync up to 4 MiB", async () => {
+  const on = disk();
+  const writer = writerOn(on);
+  await Promise.all(Array.from({ length: 9 }, () => writer.append(blob(500_000))));
+  expect(on.calls.join(" ")).toBe("create write datasync 8 write datasync 1");
+});
+
+test("on a small volume they share it up to 1 MiB, and a full segment is closed", async () => {
   const on = disk();
   const writer = writerOn(on, 2e6);
   await Promise.all([1.1e6, 4e5, 4e5, 4e5].map((bytes) => writer.append(blob(bytes))));

@@ -10,7 +10,7 @@ import type { BufferWriter } from "../../../core/memory/buffer-writer.ts";
 import { decodeDocument } from "../../../core/text.ts";
 import { ChunkCollector } from "../../../dht/replica/upload-buffers.ts";
 import { expectedMd5, md5Mismatch, md5Of } from "./content-md5.ts";
-import { holdMemory } from "./request-memory.ts";
+import { holdMemory, holdReplica } from "./request-memory.ts";
 
 /**
  * A parsed document and the work on it take up to this multiple of its size. The completion of a multipart upload needs
@@ -55,6 +55,11 @@ export function readBytes(req: IncomingMessage, maxBytes: number, options: ReadO
   return readCharged("upload", req, maxBytes, options);
 }
 
+/** Like `readBytes`, for a batch of replicas. Messages must not wait for its memory, and its link may be narrow. */
+export function readReplicas(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer> {
+  return readCharged("replica", req, maxBytes, options);
+}
+
 /** Like `readBytes`, for a body that the caller parses. It also waits for the memory that this takes. */
 export async function readDocument(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer> {
   const bytes = await readCharged("body", req, maxBytes, options);
@@ -63,7 +68,7 @@ export async function readDocument(req: IncomingMessage, maxBytes: number, optio
 }
 
 async function readCharged(
-  use: "upload" | "body",
+  use: "upload" | "body" | "replica",
   req: IncomingMessage,
   maxBytes: number,
   options: ReadOptions,
@@ -71,10 +76,8 @@ async function readCharged(
   let receiving: Receiving | undefined;
   let lastSentMs: number | undefined;
   const expectedBytes = Math.min(contentLength(req) ?? maxBytes, maxBytes);
-  const holding = holdMemory(req, use, expectedBytes, {
-    cancel: (error) => receiving?.cancel(error),
-    lastSentMs: () => lastSentMs,
-  });
+  const reading = { cancel: (error: CaskError) => receiving?.cancel(error), lastSentMs: () => lastSentMs };
+  const holding = use === "replica" ? holdReplica(req, expectedBytes) : holdMemory(req, use, expectedBytes, reading);
   if (holding) await holding;
   if (expectedBytes > CACHED_UPLOAD_MAX_BYTES) checkBufferGarbage(); // for the bodies of earlier requests
   const body = new JoinedChunks(expectedBytes);

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError } from "../../../core/errors.ts";
-import { GET_HEDGE_MS, TINY_BLOB_MAX_BYTES } from "../../../core/limits.ts";
+import { isKey, type Key } from "../../../core/key.ts";
+import { BATCH_MAX_COUNT, GET_HEDGE_MS, TINY_BLOB_MAX_BYTES } from "../../../core/limits.ts";
 import { freeAlone } from "../../../core/memory/buffer-pool.ts";
 import { REPLICA_PURPOSES, type ReplicaPurpose } from "../../../core/space-policy.ts";
 import {
@@ -13,14 +14,16 @@ import {
 } from "../../../dht/peer/batch-protocol.ts";
 import { sourceOfBytes } from "../../../dht/peer/peer.ts";
 import { HEADER } from "../../../dht/peer/protocol.ts";
-import { readBytes } from "../../http/transfer/read-body.ts";
+import { readBytes, readReplicas } from "../../http/transfer/read-body.ts";
 import { sendJson } from "../../http/transfer/responses.ts";
 import type { PeerContext } from "../../serving/blob-context.ts";
 
 /** Stores each blob independently: one that is refused does not affect the others. */
 export async function putBatch(context: PeerContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
   const purpose = acceptedPurpose(context, req);
-  const body = await readBytes(req, BATCH_BODY_MAX_BYTES, context);
+  using transits = new DisposableStack();
+  for (const key of announcedKeys(req)) transits.use(context.localPeer.inTransit.begin(key, purpose));
+  const body = await readReplicas(req, BATCH_BODY_MAX_BYTES, context);
   const items = decodeBatch(body);
   const copies = await Promise.all(
     items.map(({ key, bytes }) =>
@@ -33,6 +36,13 @@ export async function putBatch(context: PeerContext, req: IncomingMessage, res: 
   );
   sendJson(res, 200, { copies });
   if (copies.every((copy) => "store" in copy)) freeAlone(body); // a write that has timed out may still read it
+}
+
+/** Repair leaves these blobs alone while their bytes arrive. */
+function announcedKeys({ headers }: IncomingMessage): Key[] {
+  return String(headers[HEADER.keys] ?? "")
+    .split(",", BATCH_MAX_COUNT)
+    .filter(isKey);
 }
 
 /** Returns the small blobs that this node can read at once, and null for the others. */

@@ -5,6 +5,10 @@ import type { ByteBudget } from "../../../core/memory/byte-budget.ts";
 
 /** Each stage is charged this much, because a tiny blob that waits also holds promises and locks. */
 const FIRST_BUFFER_BYTES = 4 * KIB;
+
+/** From this size on, a stage leaves room for the footer of an object, which would otherwise double it. */
+const FOOTER_ROOM = { fromBytes: 32 * KIB, bytes: 4 * KIB };
+
 const NOTHING = Buffer.alloc(0);
 
 /**
@@ -79,7 +83,10 @@ export class StageMemory {
 
   /** Memory grows by doubling, so that slow clients use little. */
   private allocate(neededBytes: number): BufferWriter | undefined {
-    const capacity = Math.min(Math.max(neededBytes, 2 * this.capacity, FIRST_BUFFER_BYTES), WHOLE_BLOB_MAX_BYTES);
+    const footerBytes = neededBytes >= FOOTER_ROOM.fromBytes ? FOOTER_ROOM.bytes : 0;
+    const roomyBytes = Math.max(neededBytes + footerBytes, 2 * this.capacity);
+    const affordableBytes = Math.min(roomyBytes, WHOLE_BLOB_MAX_BYTES, this.capacity + this.budget.freeBytes);
+    const capacity = Math.max(affordableBytes, neededBytes, FIRST_BUFFER_BYTES);
     if (!this.budget.tryTake(capacity - this.capacity)) return undefined;
     // With a spare byte, the bytes are always a slice. So `inOwnMemory` copies them for whoever keeps them, as the cache
     // does, and `freeAlone` leaves them alone.

@@ -24,6 +24,7 @@ import { listenerOf } from "../../../support/fakes/listener.ts";
 import { SeededRandom } from "../../../support/fakes/seeded-random.ts";
 import { outcomeOf, streamOf, stub } from "../../../support/fakes/stub.ts";
 import { IDLE, unwired } from "../../../support/fakes/unwired.ts";
+import { until } from "../../../support/processes/other-node.ts";
 
 const SECRET = "known to all of them";
 const BYTES = Buffer.from("about to be trimmed");
@@ -124,6 +125,24 @@ test("stores the intact blobs of a batch and rejects one whose bytes do not matc
   ]);
   const states = (await store.has(items.map(({ key }) => key))).map(({ state }) => state);
   expect(states).toEqual(["present", "absent", "present"]);
+});
+
+test("reports the announced blobs of a batch as in transit while its bytes arrive", async () => {
+  const bytes = Buffer.from("on a narrow link");
+  const key = keyOfBytes(bytes);
+  const encoded = encodeBatch([{ key, bytes }]);
+  const rest = Promise.withResolvers<void>();
+  async function* slowly() {
+    yield encoded.subarray(0, 1);
+    await rest.promise;
+    yield encoded.subarray(1);
+  }
+  const headers = { "x-cask-keys": `${key},no key` };
+  const answering = local("batch/", { method: "POST", headers, body: ReadableStream.from(slowly()), duplex: "half" });
+  await until(() => store.inTransit.has(key));
+  rest.resolve();
+  expect((await answering).status).toBe(200);
+  expect([store.inTransit.has(key), store.inTransit.hasUploads]).toEqual([false, false]);
 });
 
 test.each([
