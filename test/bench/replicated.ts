@@ -19,8 +19,9 @@ interface Work extends Row {
   readonly bytes: number;
 }
 
-/** V8 has optimised a node after some 30,000 uploads, which large ones would take minutes to reach. */
-const FIRST_UPLOADS = { bytes: KIB, connections: 64, seconds: 5 };
+/** V8 has optimised a node after so many uploads, which large ones would take minutes to reach. */
+const WARM_UP_COUNT = 30_000;
+const WARM_UP_ROUND = { bytes: KIB, connections: 64, seconds: 2 };
 
 const DRAWN_MAX_BYTES = 8 * MIB;
 
@@ -62,14 +63,18 @@ async function startCask(build: NodeOptions): Promise<Cluster> {
 async function measure(row: Work): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "cask-bench-"));
   const clusters: Cluster[] = [];
-  const upload = (cluster: Cluster, { bytes, connections, seconds }: typeof FIRST_UPLOADS) => {
+  const upload = (cluster: Cluster, { bytes, connections, seconds }: typeof WARM_UP_ROUND) => {
     execFileSync("sync"); // what one server has left in the page cache must not be written in the turn of another
     const load: Load = { kind: "form", bytes, volumes: cluster.volumes };
     return runWrk({ ...cluster, load, connections, seconds, folder });
   };
   try {
     for (const build of buildsIn(folder)) clusters.push(await startCask(build));
-    for (const cluster of clusters) await upload(cluster, FIRST_UPLOADS);
+    for (const cluster of clusters) {
+      for (let count = 0; count < WARM_UP_COUNT;) {
+        count += (await upload(cluster, WARM_UP_ROUND)).perSecond * WARM_UP_ROUND.seconds;
+      }
+    }
     if (hasSeaweed()) clusters.push(await startSeaweed(folder));
     const lanes = clusters.map((cluster) => ({
       name: cluster.name,
