@@ -23,7 +23,7 @@ export const READ_LARGE_CHUNK_BYTES = MIB;
 /** Free space is checked after this much was written, counting all small uploads together. */
 export const SPACE_CHECK_EVERY_BYTES = 8 * MIB;
 
-/** The request for such a blob costs more than its bytes do. So reads share one too, and none waits for larger blobs. */
+/** Such a blob costs less than its request. So reads share one too, and it never waits for larger blobs. */
 export const TINY_BLOB_MAX_BYTES = 16 * KIB;
 /** Blobs up to this size are sent to other nodes in batches, and by default stored in segments. */
 export const PACKED_BLOB_MAX_BYTES = 512 * KIB;

@@ -16,7 +16,7 @@ export class BufferWriter {
   #length = 0;
   readonly #owner: MemoryOwner | undefined;
 
-  /** Only pools and stages call the constructor. Other code calls `allocate` or `BufferPool.take`. */
+  /** Only pools call the constructor. Other code calls `allocate` or `BufferPool.take`. */
   constructor(memory: Buffer, owner?: MemoryOwner) {
     this.capacity = memory.length;
     this.#memory = memory;
@@ -26,6 +26,14 @@ export class BufferWriter {
   /** Returns a writer for new memory that belongs to no pool. */
   static allocate(capacity: number): BufferWriter {
     return new BufferWriter(Buffer.allocUnsafeSlow(capacity));
+  }
+
+  /**
+   * Like `allocate`, for memory that its owner frees by hand. A spare byte makes its bytes a slice even if they fill
+   * it. So `inOwnMemory` copies them for whoever keeps them, as the cache does, and `freeAlone` ignores them.
+   */
+  static allocateSlice(capacity: number): BufferWriter {
+    return new BufferWriter(Buffer.allocUnsafeSlow(capacity + 1).subarray(0, capacity));
   }
 
   get freeBytes(): number {

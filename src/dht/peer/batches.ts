@@ -38,7 +38,7 @@ interface Waiting<Item, Result> {
   readonly reject: (error: unknown) => void;
   readonly onAbort: () => void;
   /** Set once the item is in a batch. */
-  onGivenUp?: () => void;
+  running?: { readonly batch: readonly Waiting<Item, Result>[]; readonly unwanted: AbortController };
 }
 
 /** Combines small requests to one node. If few are running, the next does not wait for them. */
@@ -73,7 +73,7 @@ export class Batches<Item, Result> {
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const onAbort = () => {
       reject(signal?.reason);
-      waiting.onGivenUp?.();
+      if (!waiting.running?.batch.some(isWanted)) waiting.running?.unwanted.abort();
     };
     const waiting: Waiting<Item, Result> = { item, signal, resolve, reject, onAbort };
     signal?.addEventListener("abort", onAbort);
@@ -133,10 +133,8 @@ export class Batches<Item, Result> {
       return taken.map(({ item }) => item);
     };
     const unwanted = new AbortController();
-    const onGivenUp = () => {
-      if (!batch.some(isWanted)) unwanted.abort();
-    };
-    for (const each of batch) each.onGivenUp = onGivenUp;
+    const running = { batch, unwanted };
+    for (const each of batch) each.running = running;
     try {
       const results = await this.options.send({ sizeBytes: this.bytesIn(batch), signal: unwanted.signal, take });
       for (const [i, { resolve, reject }] of taken.entries()) {

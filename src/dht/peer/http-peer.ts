@@ -14,8 +14,7 @@ import {
   VOUCH_MIN_BYTES_PER_MS,
   VOUCH_TIMEOUT_MS,
 } from "../../core/limits.ts";
-import { freeAlone, isPooled } from "../../core/memory/buffer-pool.ts";
-import { releasedWhenSent } from "../../core/memory/sent-chunks.ts";
+import { forSocket, freedWhenAccepted, releasedWhenSent } from "../../core/memory/sent-chunks.ts";
 import type { ReplicaPurpose } from "../../core/space-policy.ts";
 import { VERSION } from "../../core/version.ts";
 import {
@@ -268,16 +267,20 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
           [HEADER.purpose]: purpose,
           ...(!areTiny && { [HEADER.keys]: items.map(({ key }) => key).join(",") }),
         };
-        const body = encodeBatch(items);
-        const answer = await this.ask({ method: "POST", path: PATH.batch, headers, body, onHeaders }, stall);
-        if (answer.statusCode !== 200) throw this.errorOfAnswer(answer);
-        const outcomes = parseOutcomes(this.jsonOf(PATH.batch, answer.body.toString("utf8")), items.length);
-        freeAlone(body); // only now, because a socket may go on sending a body that was refused
-        return outcomes.map((outcome) => ("error" in outcome ? this.refusal(outcome.error) : outcome));
+        return await freedWhenAccepted(encodeBatch(items), async (body) => {
+          const answer = await this.ask({ method: "POST", path: PATH.batch, headers, body, onHeaders }, stall);
+          return this.receiptsIn(answer, items.length);
+        });
       } finally {
         end();
       }
     });
+  }
+
+  private receiptsIn(answer: WholeAnswer, count: number): Array<PutReceipt | CaskError> {
+    if (answer.statusCode !== 200) throw this.errorOfAnswer(answer);
+    const outcomes = parseOutcomes(this.jsonOf(PATH.batch, answer.body.toString("utf8")), count);
+    return outcomes.map((outcome) => ("error" in outcome ? this.refusal(outcome.error) : outcome));
   }
 
   private sendGets(keys: readonly Key[]): Promise<ReadonlyArray<Buffer | null>> {
@@ -436,11 +439,6 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
     const known = keptCodes.find((candidate) => candidate === code);
     return new PeerRefusal(known ?? "PEER_FAILED", `${this.baseUrl} answered ${message}`, code);
   }
-}
-
-/** A socket may go on sending a body that was refused, and only pooled memory outlasts its stage. */
-function forSocket(bytes: Uint8Array): Uint8Array {
-  return isPooled(bytes) ? bytes : Buffer.from(bytes);
 }
 
 /** The size in a `Content-Range` header, or null if it is for another range. */

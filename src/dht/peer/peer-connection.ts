@@ -332,7 +332,8 @@ export abstract class PeerConnection {
   }
 
   private stallTimer(what: string, ms: number, signal?: AbortSignal, clock = this.timeouts): IdleTimeout {
-    const reason = () => new CaskError("PEER_SLOW", `${this.baseUrl} made no progress for ${ms} ms (${what})`);
+    const reason = () =>
+      new CaskError("PEER_SLOW", `${this.baseUrl} made no progress for ${Math.round(ms)} ms (${what})`);
     return new IdleTimeout(clock, ms, reason, signal);
   }
 }

@@ -55,9 +55,13 @@ export function readBytes(req: IncomingMessage, maxBytes: number, options: ReadO
   return readCharged("upload", req, maxBytes, options);
 }
 
-/** Like `readBytes`, for a batch of replicas. Messages must not wait for its memory, and its link may be narrow. */
-export function readReplicas(req: IncomingMessage, maxBytes: number, options: ReadOptions): Promise<Buffer> {
-  return readCharged("replica", req, maxBytes, options);
+/**
+ * Like `readBytes`, for a batch of replicas. Messages must not wait for its memory, and its link may be narrow. `free`
+ * saves the garbage collector's work, but may be called only once nothing reads the bytes any more.
+ */
+export async function readReplicas(req: IncomingMessage, maxBytes: number, options: ReadOptions) {
+  const bytes = await readCharged("replica", req, maxBytes, options);
+  return { bytes, free: () => freeAlone(bytes) };
 }
 
 /** Like `readBytes`, for a body that the caller parses. It also waits for the memory that this takes. */

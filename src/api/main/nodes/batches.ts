@@ -2,7 +2,6 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { CaskError } from "../../../core/errors.ts";
 import { isKey, type Key } from "../../../core/key.ts";
 import { BATCH_MAX_COUNT, GET_HEDGE_MS, TINY_BLOB_MAX_BYTES } from "../../../core/limits.ts";
-import { freeAlone } from "../../../core/memory/buffer-pool.ts";
 import { REPLICA_PURPOSES, type ReplicaPurpose } from "../../../core/space-policy.ts";
 import {
   ASKED_MAX_BYTES,
@@ -24,7 +23,7 @@ export async function putBatch(context: PeerContext, req: IncomingMessage, res: 
   using transits = new DisposableStack();
   for (const key of announcedKeys(req)) transits.use(context.localPeer.inTransit.begin(key, purpose));
   const body = await readReplicas(req, BATCH_BODY_MAX_BYTES, context);
-  const items = decodeBatch(body);
+  const items = decodeBatch(body.bytes);
   const copies = await Promise.all(
     items.map(({ key, bytes }) =>
       context.localPeer.put(key, sourceOfBytes(bytes), undefined, purpose).catch((error: unknown): BatchOutcome => {
@@ -35,7 +34,7 @@ export async function putBatch(context: PeerContext, req: IncomingMessage, res: 
     ),
   );
   sendJson(res, 200, { copies });
-  if (copies.every((copy) => "store" in copy)) freeAlone(body); // a write that has timed out may still read it
+  if (copies.every((copy) => "store" in copy)) body.free(); // a write that has timed out may still read it
 }
 
 /** Repair leaves these blobs alone while their bytes arrive. */

@@ -88,9 +88,7 @@ export class StageMemory {
     const affordableBytes = Math.min(roomyBytes, WHOLE_BLOB_MAX_BYTES, this.capacity + this.budget.freeBytes);
     const capacity = Math.max(affordableBytes, neededBytes, FIRST_BUFFER_BYTES);
     if (!this.budget.tryTake(capacity - this.capacity)) return undefined;
-    // With a spare byte, the bytes are always a slice. So `inOwnMemory` copies them for whoever keeps them, as the cache
-    // does, and `freeAlone` leaves them alone.
-    return new BufferWriter(Buffer.allocUnsafeSlow(capacity + 1).subarray(0, capacity));
+    return BufferWriter.allocateSlice(capacity);
   }
 }
 

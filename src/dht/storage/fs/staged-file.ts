@@ -195,7 +195,7 @@ export class DiskStage implements Stage, StagedBytes {
     }
   }
 
-  /** The memory is kept, because batches may wait with its bytes, and a file that is open for direct I/O can't be read. */
+  /** The memory is kept: batches may wait with its bytes, and a file that is open for direct I/O can't be read. */
   private async spillAll(): Promise<void> {
     const path = this.newPath();
     const { direct } = this.options;
