@@ -209,8 +209,13 @@ test("lets items wait for a running batch only for a limited time, while further
 
 test("leaves out an item that is given up while its batch waits for the wire, and gives the others their own results", async () => {
   const wire = Promise.withResolvers<void>();
+  const taken: string[] = [];
   const batches = new Batches<string, string>({
-    send: async ({ take }) => wire.promise.then(() => take().map((item) => item.toUpperCase())),
+    send: async ({ take }) => {
+      await wire.promise;
+      taken.push(...take());
+      return taken.map((item) => item.toUpperCase());
+    },
     bytesOf: (item) => item.length,
     fewCount: 0,
     concurrency: 1,
@@ -228,6 +233,7 @@ test("leaves out an item that is given up while its batch waits for the wire, an
   leaving.abort(new Error("enough"));
   wire.resolve();
   expect(await ends).toMatchObject([{ value: "A" }, { reason: { message: "enough" } }, { value: "C" }]);
+  expect(taken).toEqual(["a", "c"]);
   expect(getEventListeners(staying.signal, "abort")).toEqual([]);
 });
 

@@ -101,7 +101,7 @@ test("no small stage is made before the files are listed", async () => {
 
 test("the stage has its own copy, which is freed with it, but not under the cache or a reader", async () => {
   await open();
-  const original = Buffer.from(bytesOf(100_000));
+  const original = Buffer.from(bytesOf(20_000)); // it gets no room for a footer, and so fills its memory
   const stage = stageSmall(original);
   original.fill(0);
   const held = stage.inMemory?.() as Buffer;
@@ -109,7 +109,7 @@ test("the stage has its own copy, which is freed with it, but not under the cach
   cache.put(KEY, held);
   const read = await Array.fromAsync(stage.read());
   await stage.abort();
-  expect([held.length, cache.get(KEY), ...read]).toEqual([0, bytesOf(100_000), bytesOf(100_000)]);
+  expect([held.length, cache.get(KEY), ...read]).toEqual([0, bytesOf(20_000), bytesOf(20_000)]);
 });
 
 test("uploads and replicas give their memory back, whether they are stored, known or refused", async () => {

@@ -194,6 +194,14 @@ test("vouches for replicas", async () => {
   expect(await answer.json()).toEqual({ nonce: "n", vouches: [{ vouched: true, store: "s" }] });
 });
 
+test("keeps the bytes of a batch for a write that has timed out, and may still read them", async () => {
+  const put = jest.spyOn(store, "put").mockRejectedValue(new CaskError("STORAGE_FAILED", "the disk hangs"));
+  const body = encodeBatch([{ key: KEY, bytes: BYTES }]) as Uint8Array<ArrayBuffer>;
+  const answer = await local("batch/", { method: "POST", body });
+  expect(await answer.json()).toMatchObject({ copies: [{ error: { code: "STORAGE_FAILED" } }] });
+  expect(String(put.mock.lastCall?.[1].inMemory?.())).toBe(String(BYTES));
+});
+
 test("an unexpected error concerns one blob of a batch", async () => {
   const other = Buffer.from("another");
   const put = store.put.bind(store);
