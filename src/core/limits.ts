@@ -56,6 +56,9 @@ export const VOUCH_BYTES_MAX = 64 * MIB;
 /** The time limit for a request to vouch for replicas. The time to read them at VOUCH_MIN_BYTES_PER_MS is added. */
 export const VOUCH_TIMEOUT_MS = 10_000;
 export const VOUCH_MIN_BYTES_PER_MS = 10_000;
+/** With up to this many members, a node may as well ask all the others. */
+export const SMALL_CLUSTER_MAX_COUNT = 6;
+
 /** Key ranges per digest request. */
 export const DIGEST_RANGES_MAX_COUNT = 1_000;
 /** Keys per page when a range is listed. */

@@ -10,6 +10,7 @@ const NODE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   sim: ["--max-semi-space-size=64", "--initial-heap-size=512", "--single-threaded-gc"],
   backup: ["--max-semi-space-size=64", "--initial-heap-size=512", "--single-threaded-gc"],
   capacity: ["--max-semi-space-size=64", "--initial-heap-size=512", "--single-threaded-gc"],
+  homes: ["--max-semi-space-size=64", "--initial-heap-size=512", "--single-threaded-gc"],
   races: ["--max-semi-space-size=64", "--initial-heap-size=512", "--single-threaded-gc"],
   "parallel-use": ["--min-semi-space-size=32", "--max-semi-space-size=64", "--single-threaded-gc"],
   "bench-inventory": ["--expose-gc"],

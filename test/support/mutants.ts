@@ -236,7 +236,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "src/dht/blobs/replicate.ts",
-        from: "success: this.isEnough,",
+        from: "success: this.isEnough && !this.isAstray,",
         to: "success: copies.length >= 1,",
       },
     ],

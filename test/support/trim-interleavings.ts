@@ -10,6 +10,7 @@ import { VouchServer } from "../../src/dht/replica/vouch-server.ts";
 import type { Generation } from "../../src/dht/storage/backend.ts";
 import { MemoryBackend } from "../../src/dht/storage/memory.ts";
 import { HEALTHY_WRITES } from "./fakes/healthy-writes.ts";
+import { NO_EPOCHS } from "./fakes/no-epochs.ts";
 import { SeededRandom } from "./fakes/seeded-random.ts";
 import { IDLE } from "./fakes/unwired.ts";
 import { SimClock, SimTime } from "./sim/sim-clock.ts";
@@ -150,6 +151,7 @@ export async function runInterleaving(seed: number, maxReplication: number): Pro
       clock: party.clock,
     });
     party.trim = new Trim({
+      epochs: NO_EPOCHS,
       view,
       localPeer: party.store,
       graceMs: 0,

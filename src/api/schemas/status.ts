@@ -1,4 +1,4 @@
-import type { BlobTotals } from "../../dht/blobs/counter.ts";
+import type { BlobTotals } from "../../dht/peer/sample-protocol.ts";
 import type { Remains } from "../../model/metadata/store/versions/erasure.ts";
 import type { PurgeStatus } from "../../model/objects/gc/erasure.ts";
 import type { ContinuousBackupStatus } from "./continuous-backup.ts";

@@ -1,6 +1,6 @@
 /** The lines of `GET /usage/`, for `cask du`. */
 
-import type { BlobTotals } from "../../dht/blobs/counter.ts";
+import type { BlobTotals } from "../../dht/peer/sample-protocol.ts";
 
 export interface Amount {
   readonly count: number;

@@ -10,6 +10,8 @@ import type { UploadJournal } from "../../dht/blobs/upload-journal.ts";
 import type { Cluster } from "../../dht/cluster/cluster.ts";
 import type { Heartbeat } from "../../dht/cluster/heartbeat.ts";
 import type { Placements } from "../../dht/cluster/placements.ts";
+import type { Peer } from "../../dht/peer/peer.ts";
+import type { BlobShare } from "../../dht/peer/sample-protocol.ts";
 import type { ForegroundLoad } from "../../dht/repair/foreground-load.ts";
 import type { BlobFates } from "../../dht/replica/blob-fates.ts";
 import type { LocalPeer } from "../../dht/replica/local-peer.ts";
@@ -66,7 +68,9 @@ export interface PeerContext extends RequestContext {
   readonly backend: Pick<Backend, "stage" | "store">;
   readonly writes: WriteState;
   readonly localPeer: LocalPeer;
+  readonly lookUp: Peer["has"];
   readonly ownSample: Pick<OwnSample, "answer">;
+  readonly ownShare: (signal: AbortSignal) => Promise<BlobShare | null>;
   readonly siblingDrives: SiblingDrives;
   readonly removeReplica: (key: Key) => Promise<void>;
   readonly journal: UploadJournal;

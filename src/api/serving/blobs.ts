@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Key } from "../../core/key.ts";
+import { askEverybody } from "../../dht/blobs/lookup.ts";
 import { type PutResult, tooFewReplicas } from "../../dht/blobs/put.ts";
-import { askEverybody } from "../../dht/blobs/search.ts";
 import { closeSignal, logUnavailable } from "../http/transfer/responses.ts";
 import { uploadOf } from "../http/transfer/upload.ts";
 import type { BlobContext } from "./blob-context.ts";

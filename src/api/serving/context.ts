@@ -14,6 +14,7 @@ import type { Coordinator } from "../../dht/cluster/coordinator.ts";
 import type { Departures } from "../../dht/cluster/departures.ts";
 import type { Forget } from "../../dht/cluster/forget.ts";
 import type { Heartbeat } from "../../dht/cluster/heartbeat.ts";
+import type { Epochs } from "../../dht/cluster/homes/epochs.ts";
 import type { Join } from "../../dht/cluster/join.ts";
 import type { Placements } from "../../dht/cluster/placements.ts";
 import type { GossipStatus } from "../../dht/gossip/gossip.ts";
@@ -57,6 +58,7 @@ import type { WebIdentities } from "../access/web-identity.ts";
 import type { Html } from "../http/html.ts";
 import type { EncryptedBackup } from "../schemas/backup.ts";
 import type { ContinuousBackupStatus } from "../schemas/continuous-backup.ts";
+import type { ClusterFigures } from "../status/cluster-figures.ts";
 import type { Actions } from "./actions.ts";
 import type { AuditFile } from "./audit/audit-file.ts";
 import type { BackupSeals } from "./backup-seals.ts";
@@ -179,6 +181,7 @@ export interface MemberContext extends PeerContext, BaseContext {
   readonly comparison: MetadataAntiEntropy;
   readonly storedKeys: Pick<StoredKeys, "sealIds">;
   readonly status: StatusContext;
+  readonly figures: ClusterFigures;
 }
 
 /** Administration of the cluster. Much of it acts on the parts that the status reports. */
@@ -213,6 +216,7 @@ export interface OperatorContext extends PageContext, StatusContext {
 export interface StatusContext extends BaseContext {
   readonly version: string;
   readonly cluster: Cluster;
+  readonly epochs: Pick<Epochs, "trusted">;
   readonly departures: Pick<Departures, "retire" | "removable">;
   /** Null if this node has no cluster secret, and so can't join a cluster. */
   readonly join: Pick<Join, "joinNow" | "hasTried"> | null;
@@ -243,7 +247,7 @@ export interface StatusContext extends BaseContext {
   readonly orphans: Orphans;
   readonly lostFiles: Pick<LostFiles, "counts" | "search">;
   readonly lostBlobs: Pick<LostBlobs, "counts" | "search" | "report" | "noteWitnessed">;
-  readonly blobCounter: Pick<BlobCounter, "totals" | "count">;
+  readonly blobCounter: Pick<BlobCounter, "totals" | "sums" | "count">;
   /** Returns the state of the SQL index, or null without CASK_INDEX. */
   readonly indexStatus: () => IndexStatus | null;
   /** Returns the state of the continuous backup, or null without CASK_BACKUP. */

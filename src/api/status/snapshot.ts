@@ -1,5 +1,5 @@
 import { CaskError } from "../../core/errors.ts";
-import type { BlobTotals } from "../../dht/blobs/counter.ts";
+import type { BlobTotals } from "../../dht/peer/sample-protocol.ts";
 import { DISK_STALL_MS } from "../../dht/replica/write-state.ts";
 import type { BucketTotals } from "../../model/metadata/store/lists.ts";
 import type { EndedTotals } from "../../model/metadata/store/versions/space.ts";

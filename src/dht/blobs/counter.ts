@@ -3,7 +3,7 @@ import { Pacer } from "../../core/async/steps.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { Services } from "../../core/services.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
-import type { SampleAnswer, SampleReport } from "../peer/sample-protocol.ts";
+import type { BlobShare, BlobTotals, SampleAnswer, SampleReport } from "../peer/sample-protocol.ts";
 import { doubtAbout, notJoined, unreliableNodes } from "./all-keys.ts";
 import type { OwnSample } from "./own-sample.ts";
 import { Sample } from "./sample.ts";
@@ -15,36 +15,29 @@ const AGE_MAX_MS = 60_000;
 /** After this time, a caller gets the previous result, and the count goes on for the next one. */
 const WAIT_MAX_MS = 1_000;
 
-/** The standalone blobs of the cluster, without replicas. */
-export interface BlobTotals {
-  readonly count: number;
-  readonly bytes: number;
-  /** Whether the figures are extrapolated from a sample. */
-  readonly estimated: boolean;
-}
-
 export interface BlobCounterOptions extends Services {
   readonly view: () => ClusterView;
   /** Returns the UUIDs of the nodes that have a new disk or have lost blobs, and are not refilled yet. */
   readonly rebuilding: () => readonly string[];
   readonly ownSample: Pick<OwnSample, "answer" | "stop">;
+  readonly ownShare: (signal: AbortSignal) => Promise<BlobShare | null>;
 }
 
-/** Counts the standalone blobs when somebody asks, by merging the samples of all nodes. */
-export class BlobCounter {
-  private readonly options: BlobCounterOptions;
-  private readonly stopping = new AbortController();
+/** Keeps the result of a count for a while. */
+class LastCount {
+  private readonly services: Services;
+  private readonly count: () => Promise<BlobTotals>;
   private last: BlobTotals | null = null;
   private validUntilMs = Number.NEGATIVE_INFINITY;
   private renewal: Promise<void> | undefined;
 
-  constructor(options: BlobCounterOptions) {
-    this.options = options;
+  constructor(services: Services, count: () => Promise<BlobTotals>) {
+    this.services = services;
+    this.count = count;
   }
 
-  /** Returns null until the first count has ended, and while too few nodes respond. Never rejects. */
-  async totals(): Promise<BlobTotals | null> {
-    const { clock } = this.options;
+  async read(): Promise<BlobTotals | null> {
+    const { clock } = this.services;
     if (clock.nowMs() >= this.validUntilMs) {
       this.renewal ??= withTimeout(clock, WAIT_MAX_MS, this.renew(), () => new Error("slow")).catch(() => undefined);
       await this.renewal;
@@ -52,21 +45,52 @@ export class BlobCounter {
     return this.last;
   }
 
-  stop(): void {
-    this.stopping.abort(new Error("stopped"));
-    this.options.ownSample.stop();
-  }
-
   private async renew(): Promise<void> {
-    const { clock, log } = this.options;
+    const { clock, log } = this.services;
     const begunMs = clock.nowMs();
-    this.last = await this.count(this.stopping.signal).catch((error: unknown) => {
+    this.last = await this.count().catch((error: unknown) => {
       log.debug({ err: error }, "could not count the blobs");
       return null;
     });
     const endedMs = clock.nowMs();
     if (this.last) this.validUntilMs = endedMs + Math.min(AGE_MAX_MS, AGE_FACTOR * (endedMs - begunMs));
     this.renewal = undefined;
+  }
+}
+
+/** Counts the standalone blobs when somebody asks. */
+export class BlobCounter {
+  private readonly options: BlobCounterOptions;
+  private readonly stopping = new AbortController();
+  private readonly merged: LastCount;
+  private readonly added: LastCount;
+
+  constructor(options: BlobCounterOptions) {
+    this.options = options;
+    const { signal } = this.stopping;
+    this.merged = new LastCount(options, () => this.count(signal));
+    this.added = new LastCount(options, async () => (await this.addShares(signal)) ?? this.count(signal));
+  }
+
+  /**
+   * Merges the samples of all nodes. Returns null until the first count has ended, and while too few nodes respond.
+   * Never rejects.
+   */
+  totals(): Promise<BlobTotals | null> {
+    return this.merged.read();
+  }
+
+  /**
+   * Like `totals`, for callers that ask all day. It adds up the shares of the nodes whenever that is possible, and then
+   * misses an upload until its first owner has it.
+   */
+  sums(): Promise<BlobTotals | null> {
+    return this.added.read();
+  }
+
+  stop(): void {
+    this.stopping.abort(new Error("stopped"));
+    this.options.ownSample.stop();
   }
 
   /** Counts now, however long that takes. Rejects with DONT_KNOW if too few nodes respond. */
@@ -78,13 +102,26 @@ export class BlobCounter {
       if (pacer.mustPause()) await pacer.pause();
       sample.add(key, sizeBytes);
     }
-    let count = 0;
-    let bytes = 0;
-    for (const sizeBytes of sample.sizes.values()) {
-      count += sample.weightOf(sizeBytes);
-      bytes += sample.weightOf(sizeBytes) * sizeBytes;
+    return sample.totals();
+  }
+
+  /** Returns null unless each live node has a share, and all have divided the blobs alike. */
+  private async addShares(signal: AbortSignal): Promise<BlobTotals | null> {
+    const { view: current, rebuilding, ownShare } = this.options;
+    const view = current();
+    if (!view.joined || doubtAbout(unreliableNodes(view, rebuilding()), view)) return null;
+    const own = await ownShare(signal);
+    if (!own) return null;
+    const others = view.nodes.filter((node) => node.live && node !== view.ownNode);
+    const shares = await Promise.all(others.map(({ peer }) => peer.share?.(signal).catch(() => null)));
+    let { count, bytes, estimated } = own;
+    for (const share of shares) {
+      if (share?.division !== own.division) return null;
+      count += share.count;
+      bytes += share.bytes;
+      estimated ||= share.estimated;
     }
-    return { count, bytes, estimated: sample.halvings.some((halvings) => halvings > 0) };
+    return { count, bytes, estimated };
   }
 
   /** Waits for the nodes that are still counting, unless the others have each acknowledged blob. */

@@ -19,19 +19,18 @@ import {
 import { isSmall, readVerified } from "../replica/verify.ts";
 import type { BlobCache } from "../storage/blob-cache.ts";
 import { continuedBody, continuedRead, type OpenRest } from "./continued-body.ts";
-import { askEverybody, judge, type LookupAnswer, type SearchResult } from "./search.ts";
+import type { LookupAnswer } from "./lookup.ts";
+import { Search, type SearchOptions } from "./search.ts";
 import type { SiblingReplicas } from "./sibling-replicas.ts";
-import type { UnknownMembers } from "./unknown-members.ts";
 import { getVerifiedRange } from "./verified-range.ts";
 
-/** Time for the owners to answer a GET before all members are asked. */
+/** Time for the owners to answer a GET before the search begins. */
 const GET_FIRST_PHASE_MS = 750;
 
 /** Each time this much of a replica has arrived, the GET counts as making progress. */
 const GET_PROGRESS_BYTES = 16 * KIB;
 
-export interface GetOptions extends Services {
-  readonly view: () => ClusterView;
+export interface GetOptions extends Services, Omit<SearchOptions, "silent"> {
   readonly cache: Pick<BlobCache, "get" | "put">;
   /** Returns a small local replica if one disk read is enough, else null. Never rejects. */
   readonly readOwn: (key: Key, ms: number, fingerprint?: string) => Promise<Buffer | null>;
@@ -39,7 +38,6 @@ export interface GetOptions extends Services {
   readonly mayBeHere: (key: Key) => boolean;
   /** Only saves time. */
   readonly siblings?: Pick<SiblingReplicas, "sourceOf"> | undefined;
-  readonly unknownMembers: Pick<UnknownMembers, "learn">;
   /** `isMissing`: another node had to send the blob, although this one should have a replica. */
   readonly onFetched: (key: Key, isMissing?: boolean) => void;
 }
@@ -70,14 +68,14 @@ interface SharedFetch {
 
 /** Reads blobs from any node. NOT_FOUND: certainly no member has the blob. DONT_KNOW: uncertain. */
 export class Get {
-  private readonly options: GetOptions;
+  private readonly options: GetOptions & SearchOptions;
   private readonly inFlight = new Map<Key, SharedFetch>();
   /** For each running quick read, the callers that have joined it. */
   private readonly quickReads = new Map<Key, Array<(result: OpenedWhole | Tried) => void>>();
   private readonly tried = new LRUCache<Key, Tried>({ max: TRIED_MAX_COUNT });
 
   constructor(options: GetOptions) {
-    this.options = options;
+    this.options = { ...options, silent: new WeakMap() };
   }
 
   /** Returns the blob if its verified bytes are in memory. Does not wait. */
@@ -129,7 +127,7 @@ export class Get {
       const body = await getVerifiedRange(this.sourceOf(node), key, range, attemptSignal);
       return body && this.streamOf(node, body, key, range);
     };
-    const opened = await this.fromAny(key, attempt, signal);
+    const opened = await this.fromAny(new Search(key, this.options, signal), attempt);
     this.options.onFetched(key);
     return opened;
   }
@@ -156,17 +154,14 @@ export class Get {
         const rest = await getVerifiedRange(this.sourceOf(node), key, { start: from, end }, signal);
         return rest && { ...(await openStream(rest, key)), sender: node.uuid };
       };
-      const opened = await this.fromAny(key, attempt, undefined, [...senders]);
+      const opened = await this.fromAny(new Search(key, this.options), attempt, [...senders]);
       senders.add(opened.sender);
       return opened;
     };
   }
 
   async size(key: Key, signal?: AbortSignal): Promise<number> {
-    const view = this.options.view();
-    const [own] = await view.ownNode.peer.has([key], signal);
-    const statuses = own?.state === "present" ? [own] : (await this.holders(key, view, signal)).map((f) => f.status);
-    for (const status of statuses) {
+    for (const { status } of await new Search(key, this.options, signal).nearest()) {
       if (status.state === "present" && status.sizeBytes !== null) return status.sizeBytes;
     }
     // Go nodes don't report sizes, so the blob is opened.
@@ -238,28 +233,35 @@ export class Get {
   }
 
   private fetch(key: Key, signal?: AbortSignal, slow: string | null = null): Promise<Opened> {
-    const attempt: Attempt = (node, attemptSignal, onProgress) => this.openAt(node, key, attemptSignal, onProgress);
-    return this.fromAny(key, attempt, signal, slow === null ? [] : [slow]);
+    const search = new Search(key, this.options, signal);
+    const attempt: Attempt = (node, attemptSignal, onProgress) => this.openAt(node, search, attemptSignal, onProgress);
+    return this.fromAny(search, attempt, slow === null ? [] : [slow]);
   }
 
-  /** Asks the likely holders, and if none of them sends the blob in time, all members. `askedLast`: UUIDs. */
+  /** Asks the likely holders, and if none of them sends the blob in time, searches for it. `askedLast`: UUIDs. */
   private async fromAny<Result extends Opened>(
-    key: Key,
+    search: Search,
     attempt: Attempt<Result>,
-    signal: AbortSignal | undefined,
     askedLast: readonly string[] = [],
   ): Promise<Result> {
-    const view = this.options.view();
+    const { key, view, signal } = search;
     const isAskedLast = ({ uuid }: ViewNode) => askedLast.includes(uuid);
     const likely = movedToEnd(this.firstCandidates(key, view), isAskedLast);
     const timeoutMs = likely.length === 1 ? undefined : GET_FIRST_PHASE_MS;
     const first = await this.hedged({ candidates: likely, attempt, signal, timeoutMs });
     if (first) return first;
-    const holders = (await this.holders(key, view, signal)).map(({ node }) => node);
+    const tried = new Set<string>();
     // no overall time limit: each of these nodes has the blob, and its own deadline
-    const opened = await this.hedged({ candidates: movedToEnd(holders, isAskedLast), attempt, signal });
+    const from = (holders: readonly LookupAnswer[]) => {
+      const untried = holders.map(({ node }) => node).filter(({ uuid }) => !tried.has(uuid));
+      for (const { uuid } of untried) tried.add(uuid);
+      return untried.length === 0
+        ? null
+        : this.hedged({ candidates: movedToEnd(untried, isAskedLast), attempt, signal });
+    };
+    const opened = (await from(await search.atHome())) ?? (await from(await search.everywhere()));
     if (opened) return opened;
-    throw new CaskError("DONT_KNOW", `${holders.length} nodes have ${key}, but none of them sent a valid replica`);
+    throw new CaskError("DONT_KNOW", `${tried.size} nodes have ${key}, but none of them sent a valid replica`);
   }
 
   /** This node first if it may have the blob. Suspect owners come after the others. */
@@ -287,34 +289,18 @@ export class Get {
     return result;
   }
 
-  /** Returns all members that have the blob. Rejects with NOT_FOUND or DONT_KNOW. */
-  private async holders(key: Key, view: ClusterView, signal?: AbortSignal): Promise<readonly LookupAnswer[]> {
-    const result = await this.search(key, view, signal);
-    if (result.found) return result.holders;
-    if (result.certain) throw new CaskError("NOT_FOUND", `the cluster does not have ${key}`);
-    const why = view.joined
-      ? `some nodes did not respond: ${result.unsure.join(", ")}`
-      : "this node has not joined its neighbors yet";
-    throw new CaskError("DONT_KNOW", `${key} was not found but may exist: ${why}`);
-  }
-
-  private async search(key: Key, view: ClusterView, signal?: AbortSignal): Promise<SearchResult> {
-    const { clock, unknownMembers } = this.options;
-    const answers = await askEverybody(key, view, clock, signal);
-    const result = judge(answers, view);
-    if (result.found || !result.certain) return result;
-    const unmet = await abortable(unknownMembers.learn(answers, view), signal);
-    const learned = this.options.view();
-    if (learned.membersDigest === view.membersDigest) return judge(answers, view, unmet);
-    return judge(await askEverybody(key, learned, clock, signal), learned, unmet);
-  }
-
   private sourceOf(node: ViewNode): Pick<Peer, "get"> {
     return this.options.siblings?.sourceOf(node) ?? node.peer;
   }
 
-  private async openAt(node: ViewNode, key: Key, signal: AbortSignal, onProgress: () => void): Promise<Opened | null> {
-    const body = await this.sourceOf(node).get(key, undefined, signal);
+  private async openAt(
+    node: ViewNode,
+    search: Search,
+    signal: AbortSignal,
+    onProgress: () => void,
+  ): Promise<Opened | null> {
+    const { key } = search;
+    const body = await this.sourceOf(node).get(key, undefined, signal, (status) => search.noteStatus(node, status));
     if (!body) return null;
     onProgress();
     const view = this.options.view();

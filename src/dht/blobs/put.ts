@@ -51,6 +51,9 @@ export interface PutOptions extends AdmissionOptions, ReplicationServices {
 
 const OWN_FAULTS: ReadonlySet<ErrorCode> = new Set(["STORAGE_FAILED", "READ_ONLY", "NO_SPACE", "INTERNAL"]);
 
+const ASTRAY =
+  "too few of the nodes that are searched for this blob respond: start the nodes that are down, or remove them";
+
 export class Put {
   private readonly options: PutOptions;
   readonly outcomes: UploadOutcomes;
@@ -111,7 +114,7 @@ export class Put {
     if (success) this.outcomes.note(null);
     else
       this.outcomes.note(
-        failures.join("; ") || "too few nodes accept uploads",
+        replicated.isAstray ? ASTRAY : failures.join("; ") || "too few nodes accept uploads",
         (2 * copies.length >= wanted && this.reachesHalf()) || this.isClusterShort(),
         this.hasOutage(),
       );
@@ -193,8 +196,9 @@ function belongsToFile(): CaskError {
 }
 
 /** The error for an upload whose `success` is false. */
-export function tooFewReplicas({ copies, wanted, needed, failures, noSpace }: PutResult): CaskError {
+export function tooFewReplicas({ copies, wanted, needed, failures, noSpace, isAstray }: PutResult): CaskError {
   const made = `${copies.length} of ${wanted} replicas were stored`;
+  if (isAstray) return new CaskError("TOO_FEW_COPIES", `${made}, but ${ASTRAY}`);
   if (noSpace && copies.length === 0) {
     return new CaskError("NO_SPACE", `${made}: no node that was asked has enough space; ${SPACE_ADVICE}`);
   }

@@ -3,6 +3,8 @@ import { CaskError, type ErrorCode, hasCode, messageOf, withAddress } from "../.
 import type { Key } from "../../core/key.ts";
 import { PEER_SYNC_MIN_BYTES_PER_MS, TINY_BLOB_MAX_BYTES } from "../../core/limits.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { Epochs } from "../cluster/homes/epochs.ts";
+import type { Witnesses } from "../cluster/homes/witnesses.ts";
 import type { SlowPeers, Timing } from "../cluster/slow-peers.ts";
 import type { BlobSource, PutReceipt } from "../peer/peer.ts";
 import { zoneOf } from "../placement/failure-domains.ts";
@@ -41,6 +43,8 @@ export interface Replicated {
   readonly failures: readonly string[];
   /** True if every node that was tried is full. */
   readonly noSpace: boolean;
+  /** True if it has failed only because searches would not find its replicas. */
+  readonly isAstray: boolean;
 }
 
 /** An upload that has its quorum waits this long for the remaining replicas. */
@@ -57,6 +61,8 @@ const REFUSALS: readonly ErrorCode[] = ["KEY_COLLISION", "KEY_MISMATCH", "DELETE
 
 /** What all uploads of a node share. The optional parts only save time or traffic. */
 export interface ReplicationServices {
+  readonly epochs: Pick<Epochs, "wanted" | "noteHolders">;
+  readonly witnesses: Pick<Witnesses, "find">;
   readonly slowPeers?: SlowPeers | undefined;
   readonly lateUploads?: LateUploads | undefined;
   readonly siblingDrives?: Pick<SiblingDrives, "has"> | undefined;
@@ -84,7 +90,7 @@ export interface ReplicateOptions extends PaceHints {
  * Sends an upload to the first CASK_REPLICATION writeable nodes of its key in parallel. If one fails, the next node
  * gets a replica; if one stalls, the next node is tried beside it. Once `quorum` replicas are durable, it waits for the
  * others at most as long again, or one of the times above, and not for nodes that are known to be slow or unreachable.
- * Their transfers go on in the background.
+ * Their transfers go on in the background. If too few of these nodes are in the blob's home, others there get one too.
  *
  * Replicas are counted by volume. Each receiver hashes its replica. Rejects with KEY_COLLISION if a node holds other
  * bytes under the key, with DELETED if the blob was deleted, and with STORAGE_FAILED if this node's replica turns out
@@ -117,6 +123,7 @@ class Copying {
   private refusal: CaskError | undefined;
   private readonly begunMs: number;
   private isWaitOver = false;
+  private isAstray = false;
   private hasAnswered = false;
   private cancelHedge: () => void = () => undefined;
   private cancelExtraWait: () => void = () => undefined;
@@ -153,6 +160,9 @@ class Copying {
         await new Promise<void>((resolve) => {
           this.wake = resolve;
         });
+      }
+      if (this.hasSucceeded && !this.services.epochs.noteHolders(upload.key, this.holders)) {
+        this.isAstray = !(await this.services.witnesses.find(upload.key, this.holders, this.quorum.replicaCount));
       }
     } finally {
       this.cancelHedge();
@@ -237,10 +247,10 @@ class Copying {
     // A replica without a receipt can be withdrawn only later, and is served until then.
     if (this.hasCollided) return this.running.size === 0;
     return (
-      (this.copies.size >= this.wanted && this.hasEnoughZones) ||
+      (this.copies.size >= this.wanted && this.hasEnoughZones && this.isAtHome) ||
       this.running.size === 0 ||
       this.isWaitOver ||
-      (this.isEnough && this.isRestDispensable()) ||
+      (this.isEnough && this.isRestDispensable() && this.isAtHome) ||
       this.refusal !== undefined ||
       this.controller.signal.aborted
     );
@@ -254,12 +264,17 @@ class Copying {
     return spansEnoughZones(this.holders, this.quorum);
   }
 
+  /** An upload can succeed without this, but then all searches must ask everybody for a while. */
+  private get isAtHome(): boolean {
+    return this.services.epochs.wanted?.isAtHome(this.options.upload.key, this.holders) ?? true;
+  }
+
   private get isEnough(): boolean {
     return meetsQuorum(this.holders, this.quorum);
   }
 
   private get hasSucceeded(): boolean {
-    return this.isEnough && this.refusal === undefined;
+    return this.isEnough && this.refusal === undefined && !this.isAstray;
   }
 
   private isRestDispensable(): boolean {
@@ -271,9 +286,16 @@ class Copying {
     if (this.failures.length > 0) this.recallDeferred();
     const wantedNow = this.wanted - this.deferred.length;
     while (this.copies.size + this.running.size < wantedNow && this.queue.length > 0) this.startNext();
-    if (this.running.size > 0 || this.hasEnoughZones) return;
+    if (this.running.size > 0 || (this.hasEnoughZones && this.isAtHome)) return;
     this.recallDeferred();
-    this.startNext();
+    if (this.hasEnoughZones) this.start(this.takeNextAtHome());
+    else this.startNext();
+  }
+
+  private takeNextAtHome(): ViewNode | undefined {
+    const home = this.services.epochs.wanted?.homeOf(this.options.upload.key);
+    const at = this.queue.findIndex(({ uuid }) => home?.includes(uuid));
+    return at < 0 ? undefined : this.queue.splice(at, 1)[0];
   }
 
   /** While all replicas are in one zone, or on their way there, nodes of other zones come first. */
@@ -294,7 +316,10 @@ class Copying {
   }
 
   private startNext(isHedge = false): void {
-    const node = this.takeNext(isHedge);
+    this.start(this.takeNext(isHedge));
+  }
+
+  private start(node: ViewNode | undefined): void {
     if (!node) return;
     const work = this.send(node).finally(() => {
       this.running.delete(work);
@@ -387,7 +412,8 @@ class Copying {
       copies,
       wanted: this.wanted,
       needed,
-      success: this.isEnough,
+      success: this.isEnough && !this.isAstray,
+      isAstray: this.isAstray,
       isNew: copies.every((copy) => copy.outcome === "stored"),
       failures: this.failures.map(({ node, error }) => withAddress(node.baseUrl, messageOf(error))),
       noSpace: this.failures.length > 0 && this.failures.every(({ error }) => hasCode(error, "NO_SPACE")),

@@ -1,5 +1,5 @@
 import { hexOf, type Key } from "../../core/key.ts";
-import type { SampleReport } from "../peer/sample-protocol.ts";
+import type { BlobTotals, SampleReport } from "../peer/sample-protocol.ts";
 
 /** Class 0 has the sizes below 1 KiB. Each further one ends at four times that, and the last one begins at 64 GiB. */
 const CLASSES_COUNT = 15;
@@ -37,6 +37,17 @@ export class Sample {
   /** The number of blobs that a sampled one of this size stands for. */
   weightOf(sizeBytes: number): number {
     return 2 ** (this.halvings[classOf(sizeBytes)] as number);
+  }
+
+  /** Of all blobs that the sample stands for. */
+  totals(): BlobTotals {
+    let count = 0;
+    let bytes = 0;
+    for (const sizeBytes of this.sizes.values()) {
+      count += this.weightOf(sizeBytes);
+      bytes += this.weightOf(sizeBytes) * sizeBytes;
+    }
+    return { count, bytes, estimated: this.halvings.some((halvings) => halvings > 0) };
   }
 
   /** Whether deletions have left a class that is not complete with fewer than `minCount` blobs. */

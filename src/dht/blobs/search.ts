@@ -1,103 +1,159 @@
-import { type Clock, IdleTimeout } from "../../core/async/clock.ts";
+import type { Clock } from "../../core/async/clock.ts";
 import { abortable } from "../../core/async/deadlines.ts";
-import { Semaphore } from "../../core/async/semaphore.ts";
-import { messageOf } from "../../core/errors.ts";
+import { CaskError } from "../../core/errors.ts";
 import type { Key } from "../../core/key.ts";
-import { MEMBERS_MAX_COUNT } from "../../core/limits.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
-import { lastSignOfLife, lenient } from "../peer/lenient-clock.ts";
-import type { ReplicaStatus } from "../peer/peer.ts";
+import type { EpochHomes, Epochs } from "../cluster/homes/epochs.ts";
+import type { Peer, ReplicaStatus } from "../peer/peer.ts";
+import { answerOf, askNodes, isDecided, judge, type LookupAnswer, type SearchResult, unknown } from "./lookup.ts";
+import type { UnknownMembers } from "./unknown-members.ts";
 
-const SEARCH_CONCURRENCY = 64;
+/** An older answer is not reused, because repair and trimming may have moved the blob to that node since. */
+const ANSWER_MAX_AGE_MS = 1_000;
 
-const SEARCH_TIMEOUT_MS = 1_000;
-
-export interface LookupAnswer {
-  readonly node: ViewNode;
-  readonly status: ReplicaStatus;
+export interface SearchOptions {
+  readonly view: () => ClusterView;
+  readonly epochs: Pick<Epochs, "epoch" | "trusted">;
+  readonly unknownMembers: Pick<UnknownMembers, "learn">;
+  readonly silent: SilentPeers;
+  readonly clock: Clock;
 }
 
-export type SearchResult =
-  | { readonly found: true; readonly holders: readonly LookupAnswer[] }
-  /** `certain`: enough members answered "absent" to rule out an acknowledged blob. */
-  | { readonly found: false; readonly certain: boolean; readonly unsure: readonly string[] };
+/** The peers that did not answer their last lookup, each with whether another one is running. */
+export type SilentPeers = WeakMap<Peer, "waiting" | "asked">;
 
-/**
- * All members together have SEARCH_TIMEOUT_MS to answer. Those that show signs of life get more time, if the result
- * depends on them. Rejects only if `signal` is aborted.
- */
-export async function askEverybody(
-  key: Key,
-  view: ClusterView,
-  clock: Clock,
-  signal?: AbortSignal,
-): Promise<LookupAnswer[]> {
-  const gate = new Semaphore("search", SEARCH_CONCURRENCY, MEMBERS_MAX_COUNT + 1);
-  const answered = new Map<ViewNode, LookupAnswer>();
-  const timeouts = lenient(clock, () => lastSignOfLife(stillNeeded(answered, view)));
-  using timeout = new IdleTimeout(timeouts, SEARCH_TIMEOUT_MS, () => new Error("did not respond in time"), signal);
-  const ask = async (node: ViewNode) => {
-    const asking = gate.run(() => askOne(key, node, timeout.signal), timeout.signal);
-    const answer = await asking.catch((error) => unknown(node, error));
-    answered.set(node, answer);
-    return answer;
-  };
-  const answers = await Promise.all(view.nodes.map(ask));
-  signal?.throwIfAborted();
-  return answers;
-}
+type Judge = (answers: readonly LookupAnswer[]) => SearchResult;
 
-function stillNeeded(answered: ReadonlyMap<ViewNode, LookupAnswer>, view: ClusterView): ViewNode[] {
-  const waitedFor = view.nodes.filter((node) => !answered.has(node));
-  const result = judge([...answered.values(), ...waitedFor.map((node) => unknown(node, "no answer yet"))], view);
-  return result.found || result.certain ? [] : waitedFor;
-}
+/** One search for a blob, which asks each node once. */
+export class Search {
+  readonly key: Key;
+  readonly view: ClusterView;
+  readonly signal: AbortSignal | undefined;
+  private readonly options: SearchOptions;
+  private readonly trusted: EpochHomes | null;
+  private readonly begunMs: number;
+  private readonly answers = new Map<ViewNode, LookupAnswer>();
 
-/** `unmet`: nodes that may know members which were not asked. */
-export function judge(
-  answers: readonly LookupAnswer[],
-  view: ClusterView,
-  unmet: readonly string[] = [],
-): SearchResult {
-  const holders = answers.filter(({ status }) => status.state === "present");
-  if (holders.length > 0) return { found: true, holders: inOrder(holders, view) };
-  const unsure = answers.flatMap(({ node, status }) =>
-    status.state === "unknown" ? [`${node.baseUrl} (${status.reason})`] : [],
-  );
-  // An acknowledged blob has at least that many replicas. If fewer members are silent, one of the
-  // others would have it. This does not hold if a replica is known to be corrupt or lost, because
-  // the same fault may have affected others.
-  const wasStored = answers.some(({ status }) => status.state === "unknown" && status.wasStored);
-  // Nor does it hold if a download has saved one replica while a clean-up was deleting the others.
-  const leastReplicas = answers.some(({ status }) => status.tombstone?.isPartial) ? 1 : view.leastReplicas;
-  const certain = view.joined && !wasStored && unmet.length === 0 && unsure.length < leastReplicas;
-  return { found: false, certain, unsure: [...unsure, ...unmet.map((url) => `${url} (knows other members)`)] };
-}
-
-async function askOne(key: Key, node: ViewNode, signal: AbortSignal): Promise<LookupAnswer> {
-  const [status] = await abortable(node.peer.has([key], signal), signal);
-  if (status?.state === "absent" && (node.unaware || isOfAnotherDisk(node, status.store))) {
-    return { node, status: { state: "unknown", reason: "its disk was replaced, and it does not know that yet" } };
+  constructor(key: Key, options: SearchOptions, signal?: AbortSignal) {
+    this.key = key;
+    this.options = options;
+    this.signal = signal;
+    this.view = options.view();
+    this.trusted = options.epochs.trusted;
+    this.begunMs = options.clock.nowMs();
   }
-  return { node, status: status ?? { state: "unknown", reason: "did not respond" } };
+
+  /** Takes what a node has said in response to a download. */
+  noteStatus(node: ViewNode, status: ReplicaStatus): void {
+    this.answers.set(node, answerOf(node, status));
+  }
+
+  /** Returns some nodes that have the blob, with as few requests as possible. Rejects with NOT_FOUND or DONT_KNOW. */
+  async nearest(): Promise<readonly LookupAnswer[]> {
+    const { ownNode } = this.view;
+    const own = answerOf(ownNode, (await ownNode.peer.has([this.key], this.signal))[0]);
+    if (own.status.state === "present") return [own];
+    const holders = await this.atHome();
+    return holders.length > 0 ? holders : this.everywhere();
+  }
+
+  /** Returns the nodes in the blob's home that have it. Without any, call `everywhere`. Rejects with NOT_FOUND. */
+  async atHome(): Promise<readonly LookupAnswer[]> {
+    const { trusted, view } = this;
+    if (!trusted) return [];
+    const home = trusted.homes.homeOf(this.key).map((uuid) => view.node(uuid) as ViewNode);
+    const result = await this.ask(home, (answers) => this.judgeHome(answers, trusted));
+    if (result.found) return result.holders;
+    if (result.certain) throw this.notFound();
+    return [];
+  }
+
+  /** Returns all members that have the blob. Rejects with NOT_FOUND or DONT_KNOW. */
+  async everywhere(): Promise<readonly LookupAnswer[]> {
+    const result = await this.askAllMembers();
+    if (result.found) return result.holders;
+    if (result.certain) throw this.notFound();
+    const why = this.view.joined
+      ? `some nodes did not respond: ${result.unsure.join(", ")}`
+      : "this node has not joined its neighbors yet";
+    throw new CaskError("DONT_KNOW", `${this.key} was not found but may exist: ${why}`);
+  }
+
+  /** `cluster/homes/epochs.ts` has the argument. */
+  private judgeHome(answers: readonly LookupAnswer[], { epoch, homes }: EpochHomes): SearchResult {
+    const { view } = this;
+    const result = judge(answers, { self: view.self, joined: view.joined, leastReplicas: homes.plan.leastCount });
+    if (result.found) return result;
+    const isOfEpoch = (node: ViewNode, status: ReplicaStatus) => {
+      if (node === view.ownNode) return this.options.epochs.epoch === epoch;
+      return status.state !== "absent" || (status.epoch === epoch && status.members === view.membersDigest);
+    };
+    // What is left of a deleted blob may be anywhere, and may be in use again.
+    const isDeleted = ({ deleted, tombstone }: ReplicaStatus) => deleted !== undefined || tombstone?.isPartial;
+    const isTrusted = answers.every(({ node, status }) => isOfEpoch(node, status) && !isDeleted(status));
+    return { ...result, certain: result.certain && isTrusted };
+  }
+
+  private async askAllMembers(): Promise<SearchResult> {
+    const { view, signal } = this;
+    const result = await this.ask(view.nodes, (answers) => judge(answers, view));
+    if (result.found || !result.certain) return result;
+    const answers = this.answersOf(view.nodes);
+    const unmet = await abortable(this.options.unknownMembers.learn(answers, view), signal);
+    const learned = this.options.view();
+    if (learned.membersDigest === view.membersDigest) return judge(answers, view, unmet);
+    this.answers.clear();
+    return this.ask(learned.nodes, (given) => judge(given, learned, unmet));
+  }
+
+  /** A machine without power would take the whole timeout, so it is waited for only if the result depends on it. */
+  private async ask(nodes: readonly ViewNode[], judgeOf: Judge): Promise<SearchResult> {
+    const { silent, clock } = this.options;
+    if (clock.nowMs() > this.begunMs + ANSWER_MAX_AGE_MS) this.answers.clear();
+    const resultWith = (further: readonly LookupAnswer[]) => {
+      const given = new Map(further.map((answer) => [answer.node, answer]));
+      return judgeOf(nodes.map((node) => this.answers.get(node) ?? given.get(node) ?? unknown(node, "it is down")));
+    };
+    const unasked = nodes.filter((node) => !this.answers.has(node));
+    const gone = unasked.filter(({ live, peer }) => !live && silent.has(peer));
+    for (const group of [unasked.filter((node) => !gone.includes(node)), gone]) {
+      if (group.length === 0) continue;
+      if (group === gone && isDecided(resultWith([]))) {
+        for (const node of gone) this.askAgain(node);
+        break;
+      }
+      const answers = await askNodes(this.key, group, { resultWith, clock, signal: this.signal });
+      for (const answer of answers) this.remember(answer);
+    }
+    return resultWith([]);
+  }
+
+  /** Finds out in the background whether a node is back. Gossip can't tell if only its port is blocked. */
+  private askAgain(node: ViewNode): void {
+    const { silent, clock } = this.options;
+    if (silent.get(node.peer) === "asked") return;
+    silent.set(node.peer, "asked");
+    const resultWith = (answers: readonly LookupAnswer[]) => judge(answers, this.view);
+    void askNodes(this.key, [node], { resultWith, clock }).then(([answer]) =>
+      noteSilence(answer as LookupAnswer, silent),
+    );
+  }
+
+  private remember(answer: LookupAnswer): void {
+    this.answers.set(answer.node, answer);
+    noteSilence(answer, this.options.silent);
+  }
+
+  private answersOf(nodes: readonly ViewNode[]): LookupAnswer[] {
+    return nodes.map((node) => this.answers.get(node) ?? unknown(node, "it is down"));
+  }
+
+  private notFound(): CaskError {
+    return new CaskError("NOT_FOUND", `the cluster does not have ${this.key}`);
+  }
 }
 
-/** The node came back with another disk, and this node has not heard of that yet. */
-function isOfAnotherDisk({ knownStore }: ViewNode, store: string | undefined): boolean {
-  return knownStore !== "" && store !== undefined && store !== knownStore;
-}
-
-function unknown(node: ViewNode, error: unknown): LookupAnswer {
-  const reason = messageOf(error);
-  return { node, status: { state: "unknown", reason } };
-}
-
-/** The local replica first, then live nodes, then the others. */
-function inOrder(holders: LookupAnswer[], view: ClusterView): LookupAnswer[] {
-  const rank = ({ node }: LookupAnswer) => {
-    if (node.uuid === view.self) return 0;
-    if (node.live && !node.suspect) return 1;
-    return node.live ? 2 : 3;
-  };
-  return [...holders].sort((a, b) => rank(a) - rank(b));
+function noteSilence({ node, status }: LookupAnswer, silent: SilentPeers): void {
+  if (status.state === "unknown" && !status.lacking) silent.set(node.peer, "waiting");
+  else silent.delete(node.peer);
 }

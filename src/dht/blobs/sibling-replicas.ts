@@ -46,9 +46,9 @@ export class SiblingReplicas {
     const drive = this.drives.get(baseUrl);
     if (!drive) return peer;
     return {
-      get: async (key, range, signal) => {
+      get: async (key, range, signal, onAbsent) => {
         const body = await this.tryOpen(drive, key, range);
-        if (!body) return peer.get(key, range, signal);
+        if (!body) return peer.get(key, range, signal, onAbsent);
         if (isSmall(body.sizeBytes)) return body;
         const { start, end } = range ?? { start: 0, end: body.sizeBytes - 1 };
         const openRest: OpenRest = async (from, error) => {

@@ -1,5 +1,5 @@
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
-import type { LookupAnswer } from "./search.ts";
+import type { LookupAnswer } from "./lookup.ts";
 
 export interface UnknownMembersOptions {
   readonly view: () => ClusterView;

@@ -9,6 +9,7 @@ import type { Peer, RemotePeer } from "../peer/peer.ts";
 import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo, type RemovalRecords } from "../peer/protocol.ts";
 import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
 import { disagreementsOf } from "./disagreements.ts";
+import { epochIn } from "./homes/epoch-file.ts";
 import { announcedKeys, compareKeys, type KeyComparison, OPEN_KEYS } from "./key-comparison.ts";
 import type { KnownCluster } from "./known-members.ts";
 import { LeastReplicas } from "./least-replicas.ts";
@@ -39,6 +40,8 @@ export interface ClusterHooks {
   onViewChange(): void;
   onMeeting(): void;
   onSpreadChange(): void;
+  /** A member has announced another epoch, or another stage of it. */
+  onEpochChange(): void;
 }
 
 export interface ClusterOptions extends ClusterHooks, Services {
@@ -64,7 +67,7 @@ export interface ClusterOptions extends ClusterHooks, Services {
   readonly accessKeys?: readonly string[];
   /** Each call of `view` reads it, dozens of times for one request, so it must only read fields. */
   readonly state: () => Pick<NodeInfo, "writeable" | "incomplete" | "draining" | "free_bytes"> &
-    Partial<Pick<NodeInfo, "layout" | "drained" | "shortage">>;
+    Partial<Pick<NodeInfo, "layout" | "drained" | "shortage" | "epoch">>;
   /** Whether this node has objects or blobs. It may query the metadata. */
   readonly hasData: () => boolean;
   /** CASK_NEIGHBORS. */
@@ -359,7 +362,9 @@ export class Cluster {
       this.membership.removals.noteAlive(nodeInfo.uuid, this.lastAliveMs(nodeInfo, state));
       await this.remember(known);
       if (state !== "alive" && this.hasForgotten(nodeInfo.uuid)) return; // removed while it was saved
+      const epochBefore = this.member(nodeInfo.uuid)?.nodeInfo.epoch;
       const change = this.membership.observed(nodeInfo, state, this.options.clock.nowMs());
+      if (nodeInfo.epoch !== epochBefore && epochIn(nodeInfo.epoch) > 0) this.options.onEpochChange();
       if (change) this.tell(change);
       this.view(); // notices every change of the ring, however short
     });

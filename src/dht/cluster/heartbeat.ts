@@ -6,6 +6,7 @@ import { type NodeClient, UuidConflict } from "../peer/node-client.ts";
 import type { NodeInfo } from "../peer/protocol.ts";
 import type { Cluster } from "./cluster.ts";
 import { isFormerAddress } from "./former-addresses.ts";
+import type { Epochs } from "./homes/epochs.ts";
 import type { Identity } from "./identity.ts";
 import { isLive, isSameProcess, isUnawareOfNewDisk } from "./membership.ts";
 
@@ -13,6 +14,7 @@ export interface HeartbeatOptions {
   readonly cluster: Cluster;
   readonly client: Pick<NodeClient, "exchange">;
   readonly identity: Pick<Identity, "markIncomplete">;
+  readonly epochs: Pick<Epochs, "hear" | "pledged" | "pledgeFor">;
   /** Another live node had this UUID first: this process must end. */
   readonly onRefused: (error: CaskError) => void;
   /** Another live node has this UUID, and both have joined: this node must accept no uploads. */
@@ -23,8 +25,8 @@ export interface HeartbeatOptions {
 }
 
 /**
- * The HTTP handshake between two nodes, named after its route `/heartbeat/`. They exchange members, and notice replaced
- * disks and duplicate UUIDs. It is not a periodic liveness check: gossip does that.
+ * The HTTP handshake between two nodes, named after its route `/heartbeat/`. They exchange members and epochs, and notice
+ * replaced disks and duplicate UUIDs. It is not a periodic liveness check: gossip does that.
  */
 export class Heartbeat {
   private readonly options: HeartbeatOptions;
@@ -36,11 +38,12 @@ export class Heartbeat {
 
   /** Returns the other node's information, or null if it is this process. */
   async meet(baseUrl: string, signal?: AbortSignal): Promise<NodeInfo | null> {
-    const { cluster, client } = this.options;
+    const { cluster, client, epochs } = this.options;
     try {
       const answer = await this.exchange(baseUrl, signal);
       if (answer.uuid === cluster.uuid) return this.metOwnUuid(answer);
       const knownStore = await this.check(answer, signal);
+      await epochs.hear(answer);
       if (answer.removals) await cluster.learnRemovals(answer.removals, answer.neighbors);
       // includes the other node itself, because gossip may report it later
       await cluster.learn([...answer.neighbors, answer]);
@@ -56,7 +59,7 @@ export class Heartbeat {
 
   /** Rejects with UUID_IN_USE if the sender's UUID belongs to another live process. */
   async receive(nodeInfo: NodeInfo, signal?: AbortSignal): Promise<NodeInfo> {
-    const { cluster } = this.options;
+    const { cluster, epochs } = this.options;
     const own = cluster.nodeInfo();
     if (nodeInfo.uuid === cluster.uuid) {
       if (!isSameProcess(nodeInfo, own)) {
@@ -70,7 +73,9 @@ export class Heartbeat {
     const isUndecided = own.has_data && !nodeInfo.has_data && nodeInfo.seeds.length > 1;
     if (nodeInfo.removals && !isUndecided) await cluster.learnRemovals(nodeInfo.removals, nodeInfo.neighbors);
     await cluster.learn(isUndecided ? [] : nodeInfo.neighbors);
-    return { ...own, ...(knownStore ? { known_store: knownStore } : {}) };
+    if (!isUndecided) await epochs.hear(nodeInfo);
+    const ofEpochs = { epoch: cluster.nodeInfo().epoch, pledge: epochs.pledgeFor(nodeInfo) };
+    return { ...own, ...ofEpochs, ...(knownStore ? { known_store: knownStore } : {}) };
   }
 
   /** Rejects with OTHER_CLUSTER. A member that counts as dead may be back with a new disk, in another cluster. */
@@ -83,9 +88,9 @@ export class Heartbeat {
   }
 
   private async exchange(baseUrl: string, signal?: AbortSignal): Promise<NodeInfo> {
-    const { cluster, client, log } = this.options;
+    const { cluster, client, epochs, log } = this.options;
     try {
-      return await client.exchange(baseUrl, cluster.nodeInfo(), signal);
+      return await client.exchange(baseUrl, { ...cluster.nodeInfo(), pledged: epochs.pledged?.epoch ?? 0 }, signal);
     } catch (error) {
       if (hasCode(error, "OTHER_CLUSTER")) {
         const { why, isNew } = cluster.otherClusters.note(baseUrl, `${baseUrl} refuses this node: ${messageOf(error)}`);

@@ -28,6 +28,7 @@ const SHORT_NAMES = {
   mount_depth: "o",
   bind_depth: "u",
   gives_proof: "a",
+  epoch: "w",
 } as const satisfies Partial<Record<keyof NodeInfo, string>>;
 
 const NAMES = Object.entries(SHORT_NAMES) as ReadonlyArray<[keyof typeof SHORT_NAMES, string]>;
@@ -54,6 +55,7 @@ export function encodeMetadata(nodeInfo: NodeInfo, plainSecret: string | undefin
   const bytes = Buffer.from(JSON.stringify(json));
   if (bytes.length > GOSSIP_METADATA_BYTES) {
     // Drop optional fields until it fits. The size check of the settings at the start reserves no room for them.
+    if (nodeInfo.epoch) return encodeMetadata({ ...nodeInfo, epoch: undefined }, plainSecret);
     if (nodeInfo.gives_proof) return encodeMetadata({ ...nodeInfo, gives_proof: undefined }, plainSecret);
     if (nodeInfo.bind_depth !== undefined) return encodeMetadata({ ...nodeInfo, bind_depth: undefined }, plainSecret);
     if (nodeInfo.shortage) return encodeMetadata({ ...nodeInfo, shortage: undefined }, plainSecret);

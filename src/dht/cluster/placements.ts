@@ -78,10 +78,11 @@ export class Placements {
   }
 
   /** `digest` is equal on nodes that place all blobs alike. */
-  of(nodes: readonly PlacedNode[]): { readonly placement: Placement; readonly digest: string } {
-    const { ring, digest } = this.rings.of(nodes);
-    if (!this.current) return { placement: ring, digest };
-    return { placement: this.overRing(ring, nodes, this.current, digest), digest: `${digest} ${this.id}` };
+  of(nodes: readonly PlacedNode[], table = this.current): { readonly placement: Placement; readonly digest: string } {
+    const { ring, digest: ofRing } = this.rings.of(nodes);
+    if (!table) return { placement: ring, digest: ofRing };
+    const digest = `${ofRing} ${table === this.current ? this.id : idOf(table)}`;
+    return { placement: this.overRing(ring, nodes, table, digest), digest };
   }
 
   private overRing(ring: Ring, nodes: readonly PlacedNode[], table: PlacementTable, digest: string): Placement {

@@ -5,13 +5,17 @@ import { memorySizes } from "../../core/memory/budget.ts";
 import { Get } from "../blobs/get.ts";
 import { LateUploads } from "../blobs/late-uploads.ts";
 import { OwnSample } from "../blobs/own-sample.ts";
+import { countOwnShare } from "../blobs/own-share.ts";
 import { Put } from "../blobs/put.ts";
 import { REJECTED_UPLOADS_FILE, RejectedUploads } from "../blobs/rejected-uploads.ts";
 import { SiblingReplicas } from "../blobs/sibling-replicas.ts";
 import { Twins } from "../blobs/twins.ts";
 import { UnknownMembers } from "../blobs/unknown-members.ts";
 import { UploadJournal } from "../blobs/upload-journal.ts";
+import type { ViewNode } from "../cluster/cluster-view.ts";
+import { Witnesses } from "../cluster/homes/witnesses.ts";
 import { SlowPeers } from "../cluster/slow-peers.ts";
+import type { Peer, Standpoint } from "../peer/peer.ts";
 import { ReadRepair } from "../repair/read-repair.ts";
 import { type BlobFates, mayBeEndangered } from "../replica/blob-fates.ts";
 import { endsWithFooter } from "../replica/footer.ts";
@@ -30,13 +34,14 @@ export type Blobs = Awaited<ReturnType<typeof buildBlobs>>;
 
 /** Uploads and downloads. */
 export async function buildBlobs(
-  { config, machine, clock, random, log }: Building,
+  { config, machine, wiring, clock, random, log }: Building,
   { backend, localPeer, queue, gaps, writes, fates }: Replicas,
-  { cluster, heartbeat }: Members,
+  { cluster, heartbeat, epochs }: Members,
 ) {
   const { CASK_MAX_UPLOAD_SIZE: maxUploadBytes, CASK_TRIM_GRACE: trimGraceMs } = config;
   const { siblingDrives, fileSystem } = machine;
   const view = () => cluster.view();
+  const meet = ({ baseUrl }: ViewNode) => heartbeat.meet(baseUrl);
   const cache = new BlobCache(config.CASK_CACHE_BYTES);
   const cacheOfUnmarked = withoutEndangered(cache, fates);
   const readRepair = new ReadRepair(queue, clock);
@@ -46,7 +51,8 @@ export async function buildBlobs(
     readOwn: (key, ms, fingerprint) => localPeer.tryReadSmall(key, ms, undefined, fingerprint),
     mayBeHere: (key) => backend.mayBeHere(key),
     siblings: siblingDrives && new SiblingReplicas(siblingDrives, log),
-    unknownMembers: new UnknownMembers({ view, meet: ({ baseUrl }) => heartbeat.meet(baseUrl) }),
+    epochs,
+    unknownMembers: new UnknownMembers({ view, meet }),
     onFetched: (key, isMissing) => readRepair.fetched(key, isMissing),
     clock,
     log,
@@ -82,6 +88,8 @@ export async function buildBlobs(
   const twinsWorker = new Worker({ name: "twins", intervalMs: TWINS_LOOK_EVERY_MS, step, clock, random, log });
   const put = new Put({
     ...replication,
+    epochs,
+    witnesses: new Witnesses({ epochs, view, meet, clock }),
     // The cache may have got the upload before the last receiver answered.
     verifyOwn: (key) => verifyOwn(localPeer, key, log).finally(() => cache.delete(key)),
     onFailed: (failed) => twins.noteFailure(failed),
@@ -101,14 +109,25 @@ export async function buildBlobs(
     cache,
     get,
     put,
+    lookUp: lookUpForPeers(localPeer, { cluster, epochs }),
     removeReplica,
     ownSample,
+    ownShare: (signal: AbortSignal) => countOwnShare({ ...wiring.ownShare, view, ownSample, clock }, signal),
     journal,
     vouchServer,
     slowPeers,
     lateUploads,
     twins,
     twinsWorker,
+  };
+}
+
+/** Returns `has` for other nodes, which says with each "absent" what this node knows of the cluster. */
+function lookUpForPeers(localPeer: LocalPeer, { cluster, epochs }: Pick<Members, "cluster" | "epochs">): Peer["has"] {
+  return async (keys, signal, options) => {
+    const statuses = await localPeer.has(keys, signal, options);
+    const standpoint: Standpoint = { members: cluster.view().membersDigest, epoch: epochs.epoch };
+    return statuses.map((status) => (status.state === "absent" ? { ...status, ...standpoint } : status));
   };
 }
 

@@ -36,7 +36,7 @@ export async function buildDht(dependencies: DhtDependencies, opened: OpenedBack
   const replicas = await buildReplicas(building, opened, { isAlone });
   const members = await buildMembers(building, { replicas, knownMembers, known });
   const blobs = await buildBlobs(building, replicas, members);
-  const repair = buildRepair(building, opened, replicas, members.cluster);
+  const repair = buildRepair(building, opened, replicas, members);
   const { antiEntropy, foreground } = repair;
   const worker = workerMaker(building);
   const spaceWorker = worker("space", SPACE_LOOK_EVERY_MS, async () => {
@@ -44,8 +44,8 @@ export async function buildDht(dependencies: DhtDependencies, opened: OpenedBack
     await upper.onSpaceChecked();
     return "idle";
   });
-  const { announceWorker, workers: memberWorkers } = buildMemberWorkers(building, members);
-  wiring.connect({ cluster: members.cluster, antiEntropy, announceWorker });
+  const { workers: memberWorkers, ...woken } = buildMemberWorkers(building, members);
+  wiring.connect({ cluster: members.cluster, epochs: members.epochs, antiEntropy, ...woken });
   const workers = [spaceWorker, blobs.twinsWorker, ...memberWorkers, ...repair.workers];
   return { replicas, members, knownMembers, blobs, antiEntropy, foreground, workers, wiring, clock, log };
 }
@@ -73,7 +73,7 @@ export async function stopDht(dht: Omit<Dht, "wiring">, stopListening: () => Pro
   await untilAny(clock, LATE_REPLICAS_WAIT_MS, [...blobs.lateUploads.running], () => false);
   await members.gossip?.gossip.stop();
   await members.close();
-  await stoppedInTime(dht, "the list of members", dht.knownMembers.close());
+  await stoppedInTime(dht, "the list of members", Promise.all([dht.knownMembers.close(), members.epochFile.close()]));
 }
 
 /** Never rejects, because a hanging disk must not prevent the shutdown. */
@@ -84,12 +84,16 @@ export async function stoppedInTime({ clock, log }: Services, what: string, stop
   );
 }
 
-function buildMemberWorkers(building: Building, { coordinator, departures, gossip }: Members) {
+function buildMemberWorkers(building: Building, { coordinator, epochs, departures, gossip }: Members) {
   const { CASK_CLUSTER_SECRET: secret, CASK_HEARTBEAT_INTERVAL: intervalMs } = building.config;
   const worker = workerMaker(building);
-  const workers: Worker[] = [];
-  if (secret !== undefined) workers.push(worker("placement", intervalMs, (signal) => coordinator.step(signal)));
-  if (!gossip) return { workers, announceWorker: null };
+  const place = async (signal: AbortSignal) => {
+    await coordinator.step(signal);
+    return epochs.step();
+  };
+  const placementWorker = secret === undefined ? null : worker("placement", intervalMs, place);
+  const workers = placementWorker ? [placementWorker] : [];
+  if (!gossip) return { workers, placementWorker, announceWorker: null };
 
   const announceWorker = worker("announce", intervalMs, async () => {
     gossip.gossipMembers.announce();
@@ -100,7 +104,7 @@ function buildMemberWorkers(building: Building, { coordinator, departures, gossi
     worker("departures", DEPARTURES_EVERY_MS, (signal) => departures.step(signal)),
     worker("join", intervalMs, (signal) => gossip.join.step(signal)),
   );
-  return { workers, announceWorker };
+  return { workers, placementWorker, announceWorker };
 }
 
 function workerMaker({ clock, random, log }: Building) {

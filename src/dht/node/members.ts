@@ -8,6 +8,8 @@ import { Forget } from "../cluster/forget.ts";
 import { hasMoved, withoutFormerAddresses } from "../cluster/former-addresses.ts";
 import { GossipMembers } from "../cluster/gossip-members.ts";
 import { Heartbeat } from "../cluster/heartbeat.ts";
+import { EpochFile } from "../cluster/homes/epoch-file.ts";
+import { Epochs } from "../cluster/homes/epochs.ts";
 import { Join, nameOf, portOf } from "../cluster/join.ts";
 import { ownDigestsOf } from "../cluster/key-comparison.ts";
 import type { KnownCluster, KnownMembers } from "../cluster/known-members.ts";
@@ -47,17 +49,22 @@ export async function buildMembers(dependencies: Building, input: MembersInput) 
       config.CASK_PLACEMENT === "table",
       machine.fileSystem,
     );
-    const cluster = buildCluster(dependencies, { ...input, known }, { nodeSecret, keyDigests, port, placements });
+    const epochFile = await EpochFile.load(config.CASK_STATE_DIR, machine.fileSystem);
+    const ofCluster = { nodeSecret, keyDigests, port, placements, epochFile };
+    const cluster = buildCluster(dependencies, { ...input, known }, ofCluster);
+    const epochs = new Epochs({ ...dependencies.wiring.epochs, cluster, placements, file: epochFile, clock, log });
     const client = machine.makeClient({ ...dependencies, nodeSecret });
     const onRefused = (error: CaskError) => void stopAsDuplicate(dependencies, identity.uuid, error);
     const onConflict = () => writes.noteConflict();
     const onClusterId = (id: string) => machine.drive?.noteClusterId(id);
-    const heartbeat = new Heartbeat({ cluster, client, identity, onRefused, onConflict, onClusterId, log });
+    const heartbeat = new Heartbeat({ cluster, client, identity, epochs, onRefused, onConflict, onClusterId, log });
     const gossip = port && (await buildGossip(dependencies, { cluster, heartbeat, port }));
     const forget = new Forget({ cluster, client, log });
     return {
       cluster,
       placements,
+      epochs,
+      epochFile,
       coordinator: new Coordinator({
         cluster,
         placements,
@@ -119,12 +126,13 @@ interface ClusterDependencies {
   readonly keyDigests: readonly string[];
   readonly port: GossipPort | null;
   readonly placements: Placements;
+  readonly epochFile: EpochFile;
 }
 
 function buildCluster(
   dependencies: Building,
   { replicas, knownMembers, known }: MembersInput,
-  { nodeSecret, keyDigests, port, placements }: ClusterDependencies,
+  { nodeSecret, keyDigests, port, placements, epochFile }: ClusterDependencies,
 ): Cluster {
   const { config, upper, counters, clock, random, log } = dependencies;
   const { backend, identity, writes, localPeer } = replicas;
@@ -156,6 +164,7 @@ function buildCluster(
       free_bytes: writes.freeBytes,
       shortage: writes.shortage,
       layout: drive?.layout,
+      epoch: epochFile.announced,
     }),
     hasData: () => (backend.ready && backend.count > 0) || upper.hasData(),
     placements,

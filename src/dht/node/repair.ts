@@ -1,5 +1,4 @@
 import { Worker } from "../../core/async/worker.ts";
-import type { Cluster } from "../cluster/cluster.ts";
 import { AntiEntropy } from "../repair/anti-entropy.ts";
 import { ForegroundLoad } from "../repair/foreground-load.ts";
 import { Handover } from "../repair/handover.ts";
@@ -7,12 +6,14 @@ import { parseScrubCheckpoint, type ScrubCheckpoint } from "../repair/scrub.ts";
 import { StateFile } from "../storage/fs/state-file.ts";
 import type { OpenedBackend } from "../storage/open.ts";
 import type { Building } from "./dependencies.ts";
+import type { Members } from "./members.ts";
 import type { Replicas } from "./replicas.ts";
 
 const HANDOVER_LOOK_EVERY_MS = 5_000;
 
 /** The workers that keep this node's replicas complete, correct and in their places. */
-export function buildRepair(building: Building, { segments }: OpenedBackend, replicas: Replicas, cluster: Cluster) {
+export function buildRepair(building: Building, { segments }: OpenedBackend, replicas: Replicas, members: Members) {
+  const { cluster, epochs } = members;
   const { config, machine, upper, counters, rates, clock, random, log } = building;
   const services = { clock, random, log };
   const foreground = new ForegroundLoad(clock);
@@ -21,6 +22,7 @@ export function buildRepair(building: Building, { segments }: OpenedBackend, rep
     ...replicas,
     ...services,
     cluster,
+    epochs,
     foreground,
     pendingResignation: upper.pendingResignation,
     fetchBans: upper.fetchBans,
@@ -39,6 +41,7 @@ export function buildRepair(building: Building, { segments }: OpenedBackend, rep
     ...replicas,
     ...services,
     inventory: replicas.backend,
+    epochs,
     view: () => cluster.view(),
     rate: rates.newLimit("CASK_REPAIR_RATE"),
     beginErasure: () => segments?.beginErasure(),

@@ -1,5 +1,7 @@
 import type { Worker } from "../../core/async/worker.ts";
+import type { OwnShareHooks } from "../blobs/own-share.ts";
 import type { Cluster, ClusterHooks } from "../cluster/cluster.ts";
+import type { EpochHooks, Epochs } from "../cluster/homes/epochs.ts";
 import type { IdentityHooks } from "../cluster/identity.ts";
 import type { AntiEntropy } from "../repair/anti-entropy.ts";
 import type { RepairQueueHooks } from "../repair/repair-queue.ts";
@@ -10,7 +12,10 @@ import type { UpperLayer } from "./upper-layer.ts";
 
 interface LaterParts {
   readonly cluster: Cluster;
+  readonly epochs: Epochs;
   readonly antiEntropy: AntiEntropy;
+  /** Null without a cluster secret. */
+  readonly placementWorker: Worker | null;
   /** Null without gossip. */
   readonly announceWorker: Worker | null;
 }
@@ -53,14 +58,28 @@ export class DhtWiring {
     },
   };
 
+  readonly ownShare: OwnShareHooks = {
+    isCaughtUp: () => this.parts !== undefined && this.parts.antiEntropy.progress().untilMs !== null,
+  };
+
   readonly repairQueue: RepairQueueHooks = {
     onAdd: () => this.parts?.antiEntropy.repairWorker.wake(),
   };
 
   readonly cluster: ClusterHooks = {
-    onViewChange: () => this.parts?.antiEntropy.reconcileWorker.wake(),
+    onViewChange: () => {
+      this.parts?.antiEntropy.reconcileWorker.wake();
+      this.parts?.epochs.noteViewChange();
+    },
     onMeeting: () => this.upper.onMeeting(),
     onSpreadChange: () => this.parts?.announceWorker?.wake(),
+    onEpochChange: () => this.parts?.placementWorker?.wake(),
+  };
+
+  readonly epochs: EpochHooks = {
+    onDue: () => this.parts?.placementWorker?.wake(),
+    onSaved: () => this.parts?.announceWorker?.wake(),
+    onCheck: () => this.parts?.antiEntropy.reconcileWorker.wake(),
   };
 
   connect(parts: LaterParts): void {

@@ -37,6 +37,7 @@ import type {
   ByteRange,
   HasOptions,
   KeysPage,
+  OnAbsent,
   PutReceipt,
   RemotePeer,
   ReplicaDescription,
@@ -61,13 +62,20 @@ import {
   parseDescriptions,
   parseDigests,
   parseKeysPage,
+  parseStatus,
   parseStatuses,
   parseVouches,
   rangeJson,
   rangesJson,
   vouchJson,
 } from "./repair-protocol.ts";
-import { parseSample, SAMPLE_RESPONSE_MAX_BYTES, type SampleAnswer } from "./sample-protocol.ts";
+import {
+  type BlobShare,
+  parseSample,
+  parseShare,
+  SAMPLE_RESPONSE_MAX_BYTES,
+  type SampleAnswer,
+} from "./sample-protocol.ts";
 import type { WholeAnswer } from "./whole-response.ts";
 import { Wire } from "./wire.ts";
 
@@ -212,7 +220,7 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
     });
   }
 
-  async get(key: Key, range?: ByteRange, signal?: AbortSignal): Promise<BlobBody | null> {
+  async get(key: Key, range?: ByteRange, signal?: AbortSignal, onAbsent?: OnAbsent): Promise<BlobBody | null> {
     this.unbatchedGetCount++;
     try {
       return await this.open(`GET ${key}`, signal, async (slot) => {
@@ -224,8 +232,10 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
           return { ...this.replicaIn(answer, key, range, slot), isOfFile };
         }
         const text = await this.readSmall(answer, slot.stall);
-        if (answer.statusCode === 404) return null;
-        throw this.errorOf(answer.statusCode, text);
+        if (answer.statusCode !== 404) throw this.errorOf(answer.statusCode, text);
+        const holding = header(answer, HEADER.holding);
+        if (holding !== "") onAbsent?.(parseStatus(this.jsonOf(PATH.local, holding)));
+        return null;
       });
     } finally {
       this.unbatchedGetCount--;
@@ -305,6 +315,10 @@ export class HttpPeer extends PeerConnection implements RemotePeer {
   async sample(signal?: AbortSignal): Promise<SampleAnswer> {
     const options = { maxBytes: SAMPLE_RESPONSE_MAX_BYTES, signal };
     return parseSample(await this.post(PATH.describe, { keys: [], sample: true }, options));
+  }
+
+  async share(signal?: AbortSignal): Promise<BlobShare | null> {
+    return parseShare(await this.post(PATH.describe, { keys: [], share: true }, { signal }));
   }
 
   async readJournal(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage> {

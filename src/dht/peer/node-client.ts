@@ -1,7 +1,7 @@
 import type { Pool } from "undici";
 import { type Clock, IdleTimeout, SystemClock } from "../../core/async/clock.ts";
 import { CaskError, messageOf, systemCode } from "../../core/errors.ts";
-import { KIB, PEER_ASK_TIMEOUT_MS, PEER_CONNECT_TIMEOUT_MS } from "../../core/limits.ts";
+import { MIB, PEER_ASK_TIMEOUT_MS, PEER_CONNECT_TIMEOUT_MS } from "../../core/limits.ts";
 import { late } from "../../core/runtime/late.ts";
 import { type DriveSockets, preferringDriveSockets } from "./drive-sockets.ts";
 import { requiringProof, Unproven } from "./proof.ts";
@@ -20,8 +20,8 @@ import { wholeAnswer } from "./whole-response.ts";
 
 const undici = late<typeof import("undici")>("undici");
 
-/** The response to a heartbeat, which lists all members. */
-export const HEARTBEAT_ANSWER_MAX_BYTES = 512 * KIB;
+/** The response to a heartbeat, which lists all members, and may have a placement table. */
+export const HEARTBEAT_ANSWER_MAX_BYTES = MIB;
 
 /**
  * `IdleTimeout` replaces the timeouts of undici. A pool that may use HTTP/2 holds all requests back until its first

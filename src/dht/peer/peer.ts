@@ -4,7 +4,7 @@ import type { ReplicaPurpose } from "../../core/space-policy.ts";
 import type { CleanUpAnswer, CleanUpRequest } from "./clean-up-protocol.ts";
 import type { JournalCursor, JournalPage } from "./journal-protocol.ts";
 import type { Messenger } from "./messages.ts";
-import type { SampleAnswer } from "./sample-protocol.ts";
+import type { BlobShare, SampleAnswer } from "./sample-protocol.ts";
 
 /** The bytes from `start` to `end`, both inclusive, as in HTTP. */
 export interface ByteRange {
@@ -88,6 +88,14 @@ export type ReplicaStatus = StoredStatus & {
   readonly tombstone?: Tombstone;
 };
 
+/** What a node knew of its cluster when it found that it has no replica. */
+export interface Standpoint {
+  /** A digest of its members. If this node knows fewer, the others may have the blob. */
+  readonly members: string;
+  /** See `Epochs`. */
+  readonly epoch: number;
+}
+
 /** `verifiedAtMs`: wall clock, or null if it was not hashed since the node started. */
 type StoredStatus =
   | {
@@ -97,8 +105,8 @@ type StoredStatus =
       readonly verifiedAtMs: number | null;
       readonly store: string;
     }
-  /** `store`: the volume that was searched. `members`: see `withMembers`. */
-  | { readonly state: "absent"; readonly store?: string; readonly members?: string }
+  /** `store`: the volume that was searched. */
+  | ({ readonly state: "absent"; readonly store?: string } & Partial<Standpoint>)
   /** `lacking`: no replica, but the blob may exist. `wasStored`: in quarantine, or vanished. */
   | { readonly state: "unknown"; readonly reason: string; readonly lacking?: true; readonly wasStored?: true };
 
@@ -136,6 +144,8 @@ export interface HasOptions {
   readonly trustsInventory?: boolean;
 }
 
+export type OnAbsent = (status: ReplicaStatus) => void;
+
 export interface KeysPage {
   readonly keys: readonly Key[];
   /** There are more keys in the range after the last one. */
@@ -159,9 +169,10 @@ interface ReplicaRequests {
   put(key: Key, source: BlobSource, signal?: AbortSignal, purpose?: ReplicaPurpose): Promise<PutReceipt>;
   /**
    * The holder verifies the bytes of a range, for which it may have to read the whole replica. Unless the body has
-   * `isVerified`, they may still have been damaged in transit.
+   * `isVerified`, they may still have been damaged in transit. If another node has no replica, it may tell
+   * `onAbsent` what `has` would say, which saves that request.
    */
-  get(key: Key, range?: ByteRange, signal?: AbortSignal): Promise<BlobBody | null>;
+  get(key: Key, range?: ByteRange, signal?: AbortSignal, onAbsent?: OnAbsent): Promise<BlobBody | null>;
   /** Returns statuses in the order of the keys. At most HAS_KEYS_MAX_COUNT keys. */
   has(keys: readonly Key[], signal?: AbortSignal, options?: HasOptions): Promise<ReplicaStatus[]>;
 }
@@ -190,6 +201,8 @@ export interface Peer extends ReplicaRequests, RepairRequests {
   describe?(keys: readonly Key[], signal?: AbortSignal): Promise<(ReplicaDescription | null)[]>;
   /** Returns a sample of another node's standalone blobs. Nodes of 0.11 send none, so it rejects. */
   sample?(signal?: AbortSignal): Promise<SampleAnswer>;
+  /** See `countOwnShare`. */
+  share?(signal?: AbortSignal): Promise<BlobShare | null>;
   /** Returns the standalone blobs that another node has acknowledged since the cursor. */
   readJournal?(after: JournalCursor | undefined, signal?: AbortSignal): Promise<JournalPage>;
   /** Carries out one step of a clean-up of blobs. Nodes before 0.12 reject it. */
@@ -223,9 +236,4 @@ export function sourceOfBytes(bytes: Uint8Array): BlobSource {
       yield bytes;
     },
   };
-}
-
-/** Adds a digest of the members that the answering node knows: others may have the blob. */
-export function withMembers(statuses: readonly ReplicaStatus[], members: string): ReplicaStatus[] {
-  return statuses.map((status) => (status.state === "absent" ? { ...status, members } : status));
 }

@@ -22,6 +22,8 @@ export const HEADER = {
   store: "x-cask-store",
   /** In the response to a GET: "true" if the blob belongs to an object, and is large. */
   ofFile: "x-cask-of-file",
+  /** In a 404 to a GET: the `ReplicaStatus` as JSON. */
+  holding: "x-cask-holding",
   /** In a PUT without a body, between the drives of a machine: see `SharedStage`. */
   stagedBy: "x-cask-staged-by",
   stagedName: "x-cask-staged-name",
@@ -200,6 +202,12 @@ const NODE_INFO = v.object({
   zone: shortText(64),
   /** The id of its placement table; "" if it uses the ring. */
   placement: shortText(32),
+  /** See `announcementOf`. Missing if the node knows no epochs. */
+  epoch: v.optional(v.pipe(text, v.maxLength(32))),
+  /** The epoch of its pledge, or 0. Only in the request of a heartbeat. */
+  pledged: v.optional(count()),
+  /** Its pledge, if that of the requester is earlier. Only in the response to a heartbeat. */
+  pledge: v.optional(v.unknown()),
   free_bytes: v.fallback(v.nullable(v.custom<number>(isAmount)), null),
   /** What its volume has no room for. Missing if it has plenty, or the node does not report it. */
   shortage: v.optional(v.fallback(v.optional(v.picklist(SHORTAGES)), undefined)),

@@ -22,25 +22,33 @@ export function parseHasOptions(json: Json): HasOptions {
 }
 
 export function parseStatuses(json: Json, expected: number): ReplicaStatus[] {
-  return listIn(json, "holdings", expected).map((value) => {
-    const { inTransit, deleted, tombstone } = fieldsOf(value);
-    const { run, memberCount, isPartial } = fieldsOf(tombstone);
-    const partial = isPartial === true && ({ isPartial } as const);
-    return {
-      ...parseStatus(value),
-      ...(inTransit === true && { inTransit }),
-      ...((deleted === "collected" || deleted === "banned") && { deleted }),
-      ...(isAmount(run) && isAmount(memberCount) && { tombstone: { run, memberCount, ...partial } }),
-    };
-  });
+  return listIn(json, "holdings", expected).map(parseStatus);
 }
 
-function parseStatus(value: unknown): ReplicaStatus {
-  const { state, store: volume, members, sizeBytes, verifiedAtMs, reason, lacking, wasStored } = fieldsOf(value);
+/** What is not understood counts as "unknown". */
+export function parseStatus(value: unknown): ReplicaStatus {
+  const { inTransit, deleted, tombstone } = fieldsOf(value);
+  const { run, memberCount, isPartial } = fieldsOf(tombstone);
+  const partial = isPartial === true && ({ isPartial } as const);
+  return {
+    ...parseStoredStatus(value),
+    ...(inTransit === true && { inTransit }),
+    ...((deleted === "collected" || deleted === "banned") && { deleted }),
+    ...(isAmount(run) && isAmount(memberCount) && { tombstone: { run, memberCount, ...partial } }),
+  };
+}
+
+function parseStoredStatus(value: unknown): ReplicaStatus {
+  const { state, store: volume, members, epoch, sizeBytes, verifiedAtMs, reason, lacking, wasStored } = fieldsOf(value);
   const store = shortText(volume);
   if (state === "absent") {
     const known = shortText(members);
-    return { state, ...(store === "" ? {} : { store }), ...(known === "" ? {} : { members: known }) };
+    return {
+      state,
+      ...(store !== "" && { store }),
+      ...(known !== "" && { members: known }),
+      ...(isCount(epoch) && { epoch }),
+    };
   }
   if (state === "present" && isAmount(sizeBytes)) {
     return { state, sizeBytes, verifiedAtMs: isAmount(verifiedAtMs) ? verifiedAtMs : null, store };

@@ -5,6 +5,7 @@ import { REPAIR_BATCH_COUNT, REPAIR_RETRY_MS, TRIM_IDLE_MS, WORKER_BACKOFF_MAX_M
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
 import type { Cluster } from "../cluster/cluster.ts";
+import type { Epochs } from "../cluster/homes/epochs.ts";
 import type { Identity } from "../cluster/identity.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Inventory, Loss } from "../storage/inventory.ts";
@@ -13,6 +14,7 @@ import type { Compacted } from "../storage/segments/compaction.ts";
 import { Audit, type Inspected } from "./audit.ts";
 import { Drain, type DrainOptions } from "./drain.ts";
 import type { ForegroundLoad } from "./foreground-load.ts";
+import { IdlePasses } from "./idle-passes.ts";
 import { LinkSharing } from "./link-sharing.ts";
 import { Reconcile } from "./reconcile.ts";
 import { Refusals } from "./refusals.ts";
@@ -34,6 +36,7 @@ export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendin
   readonly compact?: ((signal: AbortSignal) => Promise<Compacted>) | undefined;
   readonly identity: Pick<Identity, "incomplete" | "drainingSinceMs" | "markComplete" | "markDraining" | "markDrained">;
   readonly cluster: Pick<Cluster, "view" | "noteFullyReplicated" | "noteSpread">;
+  readonly epochs: Pick<Epochs, "check" | "noteHolders" | "leavePledged">;
   readonly settings: RepairSettings;
   readonly rates: BackgroundRates;
   readonly scrubPlace: { load(): Promise<ScrubCheckpoint | null>; save(place: ScrubCheckpoint): Promise<void> };
@@ -98,9 +101,15 @@ export class AntiEntropy {
       log: options.log,
     });
     this.repairWorker = this.newWorker("repair", IDLE_LOOK_MS, (signal) => this.repairSome(signal));
-    this.reconcileWorker = this.newWorker("reconcile", options.settings.CASK_RECONCILE_INTERVAL, (signal) =>
-      this.parts.reconcile.step(signal),
-    );
+    this.reconcileWorker = new Worker({
+      name: "reconcile",
+      intervalMs: options.settings.CASK_RECONCILE_INTERVAL,
+      step: (signal) => this.parts.reconcile.step(signal),
+      onResume: () => this.parts.reconcile.request(),
+      clock: options.clock,
+      random: options.random,
+      log: options.log,
+    });
     this.workers = this.buildWorkers();
   }
 
@@ -139,13 +148,17 @@ export class AntiEntropy {
 
   /** Starts a comparison ahead of its schedule, unless one is running or has just ended. */
   compareNow(): void {
-    if (this.parts.reconcile.hasRested) this.reconcileWorker.wake();
+    if (!this.parts.reconcile.hasRested) return;
+    this.parts.reconcile.request();
+    this.reconcileWorker.wake();
   }
 
   /** Must be called for each replica that turns out to be gone or damaged, whoever finds that. */
   noteLoss(key: Key, loss: Loss): void {
     this.options.gaps.noteUnknown();
     this.audit.noteLoss(loss);
+    // The other owners may not compare their blobs for long.
+    if (loss === "vanished" && IdlePasses.appliesTo(this.options.cluster.view())) this.options.queue.add(key, 1);
     if (this.parts.scrub.noteDamage(key)) this.scrubWorker.wake();
   }
 
@@ -163,8 +176,8 @@ export class AntiEntropy {
 
   private build() {
     const { backend, identity, settings, scrubPlace, counters, clock, random, log, cluster } = this.options;
-    const { localPeer: own, foreground, queue, rates, isInUse } = this.options;
-    const shared = { view: () => cluster.view(), isInUse, clock, random, log };
+    const { localPeer: own, foreground, queue, rates, isInUse, epochs } = this.options;
+    const shared = { view: () => cluster.view(), isInUse, epochs, clock, random, log };
     const trim: Trim = new Trim({
       ...shared,
       localPeer: own,
@@ -176,7 +189,8 @@ export class AntiEntropy {
     const refusals = new Refusals(clock);
     const links = new LinkSharing({ ...shared, hasClients: () => foreground.active > 0 || own.inTransit.hasUploads });
     const repairRate = rates.newLimit("CASK_REPAIR_RATE");
-    const repair = new Repair({ ...shared, rate: repairRate, foreground, onSurplus, refusals, links });
+    const mayBeHere = (key: Key) => backend.mayBeHere(key);
+    const repair = new Repair({ ...shared, rate: repairRate, mayBeHere, foreground, onSurplus, refusals, links });
     const reconcile = new Reconcile({
       ...shared,
       own,

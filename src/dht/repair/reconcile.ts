@@ -6,6 +6,8 @@ import { DIGEST_RANGES_MAX_COUNT, HAS_KEYS_MAX_COUNT } from "../../core/limits.t
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { Epochs } from "../cluster/homes/epochs.ts";
+import type { HomeCheck } from "../cluster/homes/home-check.ts";
 import type { Deletion, Peer } from "../peer/peer.ts";
 import { askOwners, groupByNode, type IsInUse, type ReplicaStatuses } from "./ask-nodes.ts";
 import {
@@ -17,6 +19,7 @@ import {
   RECONCILE_FINDINGS_MAX_COUNT,
 } from "./compare-keys.ts";
 import { Division, type Part } from "./division.ts";
+import { IdlePasses } from "./idle-passes.ts";
 import type { Refusals } from "./refusals.ts";
 import type { RepairQueue } from "./repair-queue.ts";
 import { ReplicationWatermark } from "./replication-watermark.ts";
@@ -33,6 +36,7 @@ const HURRIED_PASSES_COUNT = 30;
 
 export interface ReconcileOptions extends Services {
   readonly view: () => ClusterView;
+  readonly epochs: Pick<Epochs, "check">;
   readonly own: Pick<Peer, "digests" | "keysIn">;
   /** What this node's own metadata says about a blob. */
   readonly deletionOf: (key: Key) => Deletion | null;
@@ -88,9 +92,11 @@ interface Findings {
    * read-only or nearly full owners count. Infinite if there are none.
    */
   spread: number;
+  /** Blobs with too few replicas at home. They are only looked for during a `HomeCheck`. */
+  astray: number;
 }
 
-const NO_FINDINGS: Readonly<Findings> = { postponed: 0, extra: 0, spread: Number.POSITIVE_INFINITY };
+const NO_FINDINGS: Readonly<Findings> = { postponed: 0, extra: 0, spread: Number.POSITIVE_INFINITY, astray: 0 };
 
 interface Pass extends Findings {
   readonly view: ClusterView;
@@ -109,6 +115,9 @@ interface Pass extends Findings {
   lacking: Set<Key> | null;
   /** The keys of missing replicas that other nodes should send. */
   readonly leftToOthers: Key[];
+  readonly check: HomeCheck | null;
+  /** The keys of the blobs that are astray. Null if they are too many, or some may not have been found. */
+  strays: Set<Key> | null;
 }
 
 /** The owners that lack each key. */
@@ -140,6 +149,18 @@ function noteLacking(pass: Pass, key: Key): void {
   if (pass.lacking && pass.lacking.add(key).size > LACKING_MAX_COUNT) pass.lacking = null;
 }
 
+/**
+ * Returns how many of these blobs are astray. No others can be: the owners are compared, and the first of them are at
+ * home. Replicas on other nodes are left out, which can only hold the check up.
+ */
+function noteStrays(pass: Pass, found: readonly Discrepancy[], compared: ViewNode[], lacking: LackingOwners): number {
+  const holdersOf = (key: Key) => compared.filter((node) => !lacking.get(key)?.includes(node));
+  const homes = pass.check?.homes;
+  const strays = homes ? found.filter(({ key }) => !homes.isAtHome(key, holdersOf(key))) : [];
+  for (const { key } of strays) if (pass.strays && pass.strays.add(key).size > LACKING_MAX_COUNT) pass.strays = null;
+  return strays.length;
+}
+
 /** Finds missing replicas by comparing digests of key ranges, and queues them for repair. */
 export class Reconcile {
   private readonly options: ReconcileOptions;
@@ -157,9 +178,12 @@ export class Reconcile {
   private settledRing = "";
   /** Since when every pass has left missing replicas to other senders. */
   private leftToOthersMs: number | null = null;
+  private readonly idlePasses: IdlePasses;
+  private isRequested = false;
 
   constructor(options: ReconcileOptions) {
     this.options = options;
+    this.idlePasses = new IdlePasses(options.own);
   }
 
   status() {
@@ -192,20 +216,38 @@ export class Reconcile {
     return this.options.clock.nowMs() >= this.lastPass.begunMs + tookMs + Math.max(tookMs, REST_MIN_MS);
   }
 
+  /** Makes the next pass take place even if nothing has changed. */
+  request(): void {
+    this.isRequested = true;
+  }
+
   async step(signal: AbortSignal): Promise<StepResult> {
     if (!this.options.isReady()) return { afterMs: 500 };
     if (this.options.queue.isFull || (!this.pass && this.options.queue.isBusy)) return { afterMs: 500 };
     const view = this.options.view();
     if (this.division?.view !== view) this.division = new Division(view);
     if (!this.division.advance(DIVIDED_PER_STEP_COUNT)) return "busy";
-    const pass = this.passOf(this.division);
+    const { division } = this;
+    if (this.pass?.view !== view && IdlePasses.appliesTo(view) && (await this.skipsPass(view))) return "idle";
+    const pass = this.passOf(division);
     const parts = pass.parts.slice(pass.next, pass.next + DIGEST_RANGES_MAX_COUNT);
     await this.compareAll(pass, parts, signal);
     pass.next += parts.length;
     if (pass.next < pass.parts.length) return "busy";
     await this.end(pass);
+    const { check } = this.options.epochs;
+    if (check && check !== pass.check) return "busy";
     // Replicas are being sent, or a peer has just started, so look again soon.
     return pass.missing > 0 || pass.unanswered || pass.expectsReplicas ? { afterMs: RECONCILE_RETRY_MS } : "idle";
+  }
+
+  private skipsPass(view: ClusterView): Promise<boolean> {
+    const { lastPass: last, isRequested } = this;
+    const { epochs, isRebuilding } = this.options;
+    this.isRequested = false;
+    const wasClean = this.caughtUpWith === view && last?.missing === 0 && last.postponed === 0;
+    const hasNewCheck = epochs.check !== null && epochs.check !== last?.check;
+    return this.idlePasses.skips(view, isRequested || !wasClean || hasNewCheck || isRebuilding());
   }
 
   /** Starts a new pass, also if the cluster changed during the last one. */
@@ -213,7 +255,8 @@ export class Reconcile {
     if (this.pass?.view === view) return this.pass;
     const awaited = view.nodes.filter((node) => node.awaited).map(({ uuid }) => uuid);
     const ring = `${view.ringDigest} ${view.replication} ${view.keptReplicas} ${awaited}`;
-    if (ring !== this.settledRing) this.settled.clear();
+    const { check } = this.options.epochs;
+    if (ring !== this.settledRing || (check && check !== this.lastPass?.check)) this.settled.clear();
     this.settledRing = ring;
     // Nodes start at different places, so that they seldom send the same blob at the same time.
     const turn = Math.floor(this.options.random.next() * parts.length);
@@ -231,6 +274,8 @@ export class Reconcile {
       expectsReplicas: false,
       lacking: new Set(),
       leftToOthers: [],
+      check,
+      strays: new Set(),
     };
     return this.pass;
   }
@@ -244,6 +289,7 @@ export class Reconcile {
 
   private async end(pass: Pass): Promise<void> {
     this.helpOtherSenders(pass);
+    if (pass.strays && !pass.unanswered) pass.check?.noteStrays(pass.strays);
     if (this.lastPass?.view !== pass.view) this.watermark = new ReplicationWatermark();
     const allLacking = pass.unanswered ? null : pass.lacking;
     if (allLacking) this.watermark.advance(pass.begunMs, allLacking);
@@ -279,6 +325,7 @@ export class Reconcile {
       if (this.options.queue.isFull) {
         pass.complete = false;
         pass.lacking = null;
+        pass.strays = null;
       } else await this.comparePart(pass, { part, own: own[i] as KeyDigest, digests }, signal);
     }
   }
@@ -335,8 +382,10 @@ export class Reconcile {
     const isUnchanged = all && !again && settled?.state === state;
     // A rebuild may wait long for room. Skipping the part would end it, although replicas are missing.
     const mayHoldUpRebuild = part.isUneven && this.options.isRebuilding();
-    if (isUnchanged && settled.findings.postponed === 0 && !mayHoldUpRebuild)
+    if (isUnchanged && settled.findings.postponed === 0 && !mayHoldUpRebuild) {
+      if (settled.findings.astray > 0) pass.strays = null;
       return addFindings(pass, settled.findings);
+    }
     const lacking = new Map<Key, ViewNode[]>();
     const missingByPeer = new Map<ViewNode, ReadonlySet<Key>>();
     const compared = [pass.view.ownNode];
@@ -377,6 +426,8 @@ export class Reconcile {
     const findings = this.queueRepairs(pass, confirmed, (key) =>
       isSender(key, pass.view.ownNode, part.isOwner, holdersOf(key)),
     );
+    findings.astray = noteStrays(pass, confirmed, compared, lacking);
+    if (isTruncated) pass.strays = null;
     if (!part.isPreferred) findings.extra = countExtra(own.count, lacking, compared.length - pass.view.replication);
     addFindings(pass, findings);
     // Trimming must not wait for postponed replicas: it may be what makes room for them.

@@ -28,6 +28,7 @@ export interface RepairOptions extends Services {
   readonly view: () => ClusterView;
   readonly rate: Pick<RateLimit, "take">;
   readonly foreground: Pick<ForegroundLoad, "yieldTo">;
+  readonly mayBeHere: (key: Key) => boolean;
   readonly onSurplus: (key: Key) => void;
   readonly refusals: Refusals;
   readonly links?: LinkSharing;
@@ -79,12 +80,17 @@ export class Repair {
     return outcomes;
   }
 
-  /** The owners, and the nodes ahead of this one, because their replicas make its own surplus. */
+  /**
+   * The owners. A node that has or needs a replica also asks those ahead of it, because their replicas make its own
+   * surplus, or may be the only ones.
+   */
   private askedFor(key: Key, view: ClusterView): ViewNode[] {
     const order = view.repairOrder(key);
+    const owners = ownersOf(order, view.replication);
+    if (!owners.includes(view.ownNode) && !this.options.mayBeHere(key)) return owners.filter((node) => node.live);
     const ownPlace = order.findIndex((node) => node.uuid === view.self);
     const before = order.slice(0, Math.max(0, ownPlace)).slice(0, 2 * view.maxReplication);
-    const asked = new Set([...ownersOf(order, view.replication), ...before, view.ownNode]);
+    const asked = new Set([...owners, ...before, view.ownNode]);
     return [...asked].filter((node) => node.live);
   }
 

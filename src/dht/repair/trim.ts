@@ -5,6 +5,7 @@ import { TRIM_IDLE_MS, TRIM_RETRY_MS, VOUCH_BYTES_MAX, VOUCH_KEYS_MAX_COUNT } fr
 import type { Random } from "../../core/random.ts";
 import type { Services } from "../../core/services.ts";
 import type { ClusterView, ViewNode } from "../cluster/cluster-view.ts";
+import type { Epochs } from "../cluster/homes/epochs.ts";
 import { countZones, spreadReplicas } from "../placement/failure-domains.ts";
 import type { LocalPeer } from "../replica/local-peer.ts";
 import type { Stat } from "../storage/backend.ts";
@@ -16,6 +17,7 @@ export const TRIM_QUEUE_MAX_COUNT = 50_000;
 export interface TrimOptions extends Services {
   readonly view: () => ClusterView;
   readonly localPeer: Pick<LocalPeer, "beginTrim" | "cancelTrim" | "finishTrim" | "resolveTrims" | "has" | "store">;
+  readonly epochs: Pick<Epochs, "noteHolders" | "leavePledged">;
   readonly graceMs: number;
   /** Logs what would be deleted, and deletes nothing. */
   readonly dryRun: boolean;
@@ -156,10 +158,7 @@ export class Trim {
     try {
       await this.mark(surplus, nonce, marked);
       const vouched = await this.vouchedFor(marked, nonce, view, signal);
-      for (const { key, stat } of marked) {
-        if (!vouched.has(key)) continue;
-        await this.delete(key, nonce, stat);
-      }
+      for (const replica of marked) if (vouched.has(replica.key)) await this.delete(replica, nonce);
     } catch (error) {
       if (signal.aborted) throw error;
       log.warn({ err: error }, `trimming failed and will be retried: ${messageOf(error)}`);
@@ -207,14 +206,18 @@ export class Trim {
     return enough;
   }
 
-  private async delete(key: Key, nonce: string, { generation }: Stat): Promise<void> {
-    const { localPeer, log, dryRun, onDeleted } = this.options;
+  private async delete({ key, holders, stat }: Marked, nonce: string): Promise<void> {
+    const { localPeer, epochs, log, dryRun, onDeleted } = this.options;
     if (dryRun) {
       log.info({ key }, `dry run: would delete the surplus replica of ${key}`);
       this.waiting.delete(key);
       return;
     }
-    const gone = await localPeer.finishTrim(key, nonce, generation);
+    if (!epochs.noteHolders(key, holders)) await epochs.leavePledged();
+    // Again afterwards, because other nodes may have counted this replica for an epoch that began meanwhile.
+    const gone = await localPeer
+      .finishTrim(key, nonce, stat.generation)
+      .finally(() => epochs.noteHolders(key, holders));
     this.waiting.delete(key);
     if (!gone) return;
     this.deleted++;

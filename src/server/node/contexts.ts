@@ -6,6 +6,7 @@ import { Actions } from "../../api/serving/actions.ts";
 import type { BaseContext, LivePage, MainPortContexts, S3Context, StatusContext } from "../../api/serving/context.ts";
 import { metricsHandler } from "../../api/serving/metrics-page.ts";
 import { Traffic } from "../../api/serving/traffic.ts";
+import { ClusterFigures } from "../../api/status/cluster-figures.ts";
 import { spaceByNode } from "../../api/status/drives.ts";
 import { healthCheck } from "../../api/status/health-check.ts";
 import { takeSurvey } from "../../api/status/survey.ts";
@@ -75,7 +76,7 @@ export function statusContext(parts: Parts, base: BaseContext): StatusContext {
       "declaredBuckets",
       "workers",
     ),
-    ...pick(members, "cluster", "departures"),
+    ...pick(members, "cluster", "epochs", "departures"),
     ...pick(replicas, "backend", "writes", "gaps"),
     ...pick(blobs, "put", "cache", "twins"),
     replicator: parts.objectLayer.replicator,
@@ -129,7 +130,7 @@ export function mainPortContexts(
 ): MainPortContexts {
   const { config, members, replicas, objectLayer, guards } = parts;
   const { cluster } = members;
-  const { get, put, removeReplica, ownSample, journal, vouchServer } = parts.blobs;
+  const { get, put, lookUp, removeReplica, ownSample, ownShare, journal, vouchServer } = parts.blobs;
   const { sessions, logins, browsers } = guards;
   const actions = new Actions({ ...base, cluster, random: parts.random });
   const page = { ...base, actions, cluster, version: BUILD, settings: config.shown };
@@ -154,8 +155,11 @@ export function mainPortContexts(
       ...pick(replicas, "backend", "writes", "localPeer"),
       ...pick(objectLayer, "exchange", "decider", "comparison"),
       secrets: guards.secrets,
+      lookUp,
       removeReplica,
       ownSample,
+      ownShare,
+      figures: new ClusterFigures(status),
       vouchServer,
       siblingDrives: parts.machine.siblingDrives ?? new Map(),
       cleanUp: parts.cleanUp.participant,

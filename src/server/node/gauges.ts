@@ -1,27 +1,19 @@
-import type { ClusterSpace } from "../../api/schemas/status.ts";
 import type { StatusContext } from "../../api/serving/context.ts";
 import type { Metrics } from "../../api/serving/metrics.ts";
-import { clusterSpaceOf } from "../../api/status/capacity.ts";
 import { certificateStatus } from "../../api/status/certificate.ts";
-import { assessHealth, SEVERITY } from "../../api/status/health/health.ts";
+import { type ClusterFigures, HEALTH_MAX_AGE_MS } from "../../api/status/cluster-figures.ts";
 import { minioMetricsAt } from "../../api/status/minio-metrics.ts";
 import { measureHealth } from "../../api/status/snapshot.ts";
-import { extraReplicaBytesOf, ownSpace, readObjectSizes } from "../../api/status/space.ts";
-import type { Survey } from "../../api/status/survey.ts";
+import { extraReplicaBytesOf, ownSpace } from "../../api/status/space.ts";
+import { reused } from "../../core/async/reused.ts";
 import { TRANSFERS } from "../../core/memory/transfers.ts";
-import type { BlobTotals } from "../../dht/blobs/counter.ts";
 import type { GossipStatus } from "../../dht/gossip/gossip.ts";
+import type { BlobTotals } from "../../dht/peer/sample-protocol.ts";
 
 type Repair = ReturnType<StatusContext["antiEntropy"]["status"]>;
 
-/** The health of the cluster takes a request to each node, so scrapes share it for this time. */
-const HEALTH_MAX_AGE_MS = 5_000;
-
-/** Its space also takes queries of the metadata. */
-const CLUSTER_SPACE_MAX_AGE_MS = 60_000;
-
 /** Omits the gauges of sources that are null. */
-export function addGauges(metrics: Metrics, sources: StatusContext): void {
+export function addGauges(metrics: Metrics, sources: StatusContext, figures: ClusterFigures): void {
   const { cluster, writes, cache, indexStatus } = sources;
   const total = "Nodes in the cluster that are alive or suspect, including this one";
   const index = "Changes not yet written to the SQL index";
@@ -37,8 +29,9 @@ export function addGauges(metrics: Metrics, sources: StatusContext): void {
   metrics.gauge("cask_certificate_seconds_left", expiry, () => certificateStatus(sources)?.seconds_left ?? null);
   addTransfers(metrics);
   addFiles(metrics, sources);
-  addBlobs(metrics, sources);
-  addCluster(metrics, sources);
+  addBlobs(metrics, sources, figures);
+  addSpace(metrics, sources, figures);
+  addCluster(metrics, sources, figures);
   addBackup(metrics, sources);
   addS3(metrics, sources);
   addRepair(metrics, sources);
@@ -59,10 +52,10 @@ function addFiles(metrics: Metrics, { lostFiles, objects }: StatusContext): void
   metrics.gauge("cask_stale_reads", "Reads that may have returned stale metadata", () => objects.status().stale_reads);
 }
 
-function addBlobs(metrics: Metrics, { lostBlobs, blobCounter }: StatusContext): void {
+function addBlobs(metrics: Metrics, { lostBlobs }: StatusContext, figures: ClusterFigures): void {
   const total = (field: keyof BlobTotals) => async () => {
-    const totals = await blobCounter.totals();
-    return totals && Number(totals[field]);
+    const totals = (await figures.read())?.blobs;
+    return totals ? Number(totals[field]) : null;
   };
   const estimated = "1 if cask_blobs_stored and cask_blobs_bytes are estimated from a sample, else 0";
   const unavailable = "Blobs stored by hash whose bytes only nodes that do not respond may have";
@@ -77,29 +70,11 @@ function addBlobs(metrics: Metrics, { lostBlobs, blobCounter }: StatusContext): 
   metrics.gauge("cask_blobs_unavailable", unavailable, () => lostBlobs.counts?.unavailable ?? null);
 }
 
-/**
- * Reuses a measurement until it is too old. A failed one gives null, so that it does not take the other metrics with
- * it.
- */
-function shared<Args extends unknown[], T>(
-  { clock }: StatusContext,
-  maxAgeMs: number,
-  measure: (...args: Args) => Promise<T>,
-) {
-  let last: { readonly atMs: number; readonly result: Promise<T | null> } | undefined;
-  return (...args: Args) => {
-    if (!last || clock.nowMs() > last.atMs + maxAgeMs) {
-      last = { atMs: clock.nowMs(), result: measure(...args).catch(() => null) };
-    }
-    return last.result;
-  };
-}
-
 /** Returns a function that renders the gauges for one of MinIO's paths. */
 export function minioMetricsReader(sources: StatusContext): (path: string) => Promise<string> {
-  const { cluster, objects, replicator } = sources;
-  const readFacts = shared(sources, HEALTH_MAX_AGE_MS, () => measureHealth(sources));
-  const readBuckets = shared(sources, HEALTH_MAX_AGE_MS, async () => {
+  const { cluster, objects, replicator, clock } = sources;
+  const readFacts = reused(clock, HEALTH_MAX_AGE_MS, () => measureHealth(sources));
+  const readBuckets = reused(clock, HEALTH_MAX_AGE_MS, async () => {
     if (!replicator.provides("completeCopy")) return null;
     const totals = new Map(objects.buckets.totals().map((each) => [each.bucket, each]));
     for await (const bucket of objects.buckets.each()) {
@@ -113,28 +88,16 @@ export function minioMetricsReader(sources: StatusContext): (path: string) => Pr
   };
 }
 
-function addCluster(metrics: Metrics, sources: StatusContext): void {
-  const readFacts = shared(sources, HEALTH_MAX_AGE_MS, () => measureHealth(sources));
-  const spaceOf = shared(sources, CLUSTER_SPACE_MAX_AGE_MS, async (survey: Survey) =>
-    clusterSpaceOf(survey, await readObjectSizes(sources)),
-  );
-  const readSpace = async () => {
-    const facts = await readFacts();
-    return facts && sources.replicator.provides("completeCopy") ? spaceOf(facts.survey) : null;
-  };
-  addSpace(metrics, sources, readSpace);
+function addCluster(metrics: Metrics, { cluster, epochs }: StatusContext, figures: ClusterFigures): void {
   const help = "Severity of each notice of `cask status`: 0 is ok, 1 a note, 2 a problem";
-  metrics.family("cask_notice_severity", help, "code", async () => {
-    const [facts, space] = await Promise.all([readFacts(), readSpace()]);
-    const notices = facts ? assessHealth({ ...facts, space: space ?? undefined }).notices : [];
-    // Of several notices with one code, the most severe must come last.
-    return Object.fromEntries(notices.toReversed().map(({ code, level }) => [code, SEVERITY[level]]));
-  });
+  const searched = "Nodes that this one asks before it answers 404";
+  metrics.family("cask_notice_severity", help, "code", async () => (await figures.read())?.notices ?? {});
+  metrics.gauge("cask_search_nodes", searched, () => epochs.trusted?.homes.plan.size ?? cluster.view().nodes.length);
 }
 
-function addSpace(metrics: Metrics, sources: StatusContext, readSpace: () => Promise<ClusterSpace | null>): void {
+function addSpace(metrics: Metrics, sources: StatusContext, figures: ClusterFigures): void {
   const ofCluster = (field: "current_bytes" | "history_bytes" | "shortfall_bytes") => async () =>
-    (await readSpace())?.[field] ?? null;
+    (await figures.read())?.space?.[field] ?? null;
   const current = "Size of the current objects in the cluster, without replicas";
   const history = "Size of the noncurrent, overwritten and deleted versions in the cluster, without replicas";
   const shortfall = "Estimated size of the replicas that would find no room after the loss of one machine";

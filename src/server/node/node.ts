@@ -387,7 +387,7 @@ async function buildServers(parts: Parts, base: BaseContext, status: StatusConte
   const refusesUploads = () => needsStandIn() || status.writes.hasLackedRoom;
   const dashboard = new Dashboard(status, parts.machine.startCommands);
   const contexts = mainPortContexts(parts, base, status, dashboard);
-  addGauges(parts.metrics, status);
+  addGauges(parts.metrics, status, contexts.peers.figures);
   const auditing = { access: base.access, cluster: status.cluster, clock, random: parts.random };
   const { CASK_HOST: host, CASK_READ_TIMEOUT: headTimeoutMs } = config;
   const listening = { headTimeoutMs, host, ...parts.certificates.serverOptions, clock, log: parts.log };

@@ -7,13 +7,13 @@ import type { NodeParts } from "./parts.ts";
 /** What operators use to list, count and verify the blobs that were stored by their hash. */
 export function buildStandaloneBlobs({ members, blobs, metastore, clock, log }: NodeParts) {
   const { cluster } = members;
-  const { get, ownSample } = blobs;
+  const { get, ownSample, ownShare } = blobs;
   const view = () => cluster.view();
   const rebuilding = () => cluster.rebuilding();
   const isDeleted = (key: Key) => metastore.isDeleted(key);
   return {
     blobListing: new BlobListing({ view, rebuilding, get, isDeleted, clock }),
-    blobCounter: new BlobCounter({ view, rebuilding, ownSample, clock, log }),
+    blobCounter: new BlobCounter({ view, rebuilding, ownSample, ownShare, clock, log }),
     blobVerifier: new BlobVerifier({ metastore, view, get }),
   };
 }

@@ -1,5 +1,6 @@
 import type { StatusContext } from "../../../src/api/serving/context.ts";
 import { Metrics } from "../../../src/api/serving/metrics.ts";
+import { ClusterFigures } from "../../../src/api/status/cluster-figures.ts";
 import { addGauges } from "../../../src/server/node/gauges.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
 
@@ -41,11 +42,13 @@ function metricsOf(sources: object = {}): Metrics {
     s3Figures: () => null,
     lostFiles: { counts: null },
     lostBlobs: { counts: null },
-    blobCounter: { totals: async () => null },
+    blobCounter: { sums: async () => null },
+    epochs: { trusted: null },
     objects: { status: () => ({ stale_reads: 0 }), backups: { schedules: { list: () => [] }, last: () => null } },
     ...sources,
   };
-  addGauges(metrics, given as unknown as StatusContext);
+  const context = given as unknown as StatusContext;
+  addGauges(metrics, context, new ClusterFigures(context));
   return metrics;
 }
 

@@ -1,8 +1,9 @@
 import { type Key, keyOfHex } from "../../../src/core/key.ts";
 import { KIB, MIB } from "../../../src/core/limits.ts";
-import { BlobCounter, type BlobTotals } from "../../../src/dht/blobs/counter.ts";
+import { BlobCounter } from "../../../src/dht/blobs/counter.ts";
 import { OwnSample } from "../../../src/dht/blobs/own-sample.ts";
 import type { Peer } from "../../../src/dht/peer/peer.ts";
+import type { BlobTotals } from "../../../src/dht/peer/sample-protocol.ts";
 import { parseSample } from "../../../src/dht/peer/sample-protocol.ts";
 import type { ReplicaWatcher } from "../../../src/dht/storage/inventory.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
@@ -46,6 +47,7 @@ function cluster(view: Partial<ViewOptions> = {}) {
     view: () => viewOf({ peers: nodes.map(({ uuid, sample }) => stub<Peer>({ uuid, sample })), ...view }),
     rebuilding: () => rebuilding,
     ownSample: nodes[0]!.own,
+    ownShare: async () => null,
     clock,
     log: spyLog(),
   });

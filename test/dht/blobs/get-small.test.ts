@@ -8,6 +8,7 @@ import { bytesOf, closeOpened } from "../../../src/dht/replica/opened.ts";
 import { BlobCache } from "../../../src/dht/storage/blob-cache.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { type ViewOptions, viewOf } from "../../support/fakes/views.ts";
 
 const SMALL = Buffer.from("a small blob");
@@ -24,6 +25,7 @@ function setUp({ order = ["n1", "n2", "n0"], ...options }: Partial<ViewOptions> 
   const fetched: Key[] = [];
   const own = { bytes: null as Buffer | null, reads: 0, known: false };
   const get = new Get({
+    epochs: NO_EPOCHS,
     view: () => view,
     cache,
     readOwn: async () => {

@@ -11,6 +11,7 @@ import type { Opened } from "../../../src/dht/replica/opened.ts";
 import { BlobCache } from "../../../src/dht/storage/blob-cache.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { type ViewOptions, viewOf } from "../../support/fakes/views.ts";
 import { freeCount, pooledBytes } from "../../support/storage/pooled-bytes.ts";
 
@@ -30,6 +31,7 @@ function setUp(count = 3, options: Partial<ViewOptions> = {}, mayBeHere = true) 
   const cache = new BlobCache(2 ** 20);
   const own = new Map<Key, Buffer>();
   const get = new Get({
+    epochs: NO_EPOCHS,
     view: () => view,
     cache,
     readOwn: async (key) => own.get(key) ?? null,

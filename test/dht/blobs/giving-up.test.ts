@@ -1,7 +1,7 @@
 import { keyOfBytes } from "../../../src/core/key.ts";
 import { continuedBody } from "../../../src/dht/blobs/continued-body.ts";
 import { Get } from "../../../src/dht/blobs/get.ts";
-import { askEverybody, judge, type LookupAnswer } from "../../../src/dht/blobs/search.ts";
+import { askEverybody, judge, type LookupAnswer } from "../../../src/dht/blobs/lookup.ts";
 import { UnknownMembers } from "../../../src/dht/blobs/unknown-members.ts";
 import type { BlobBody } from "../../../src/dht/peer/peer.ts";
 import { BlobCache } from "../../../src/dht/storage/blob-cache.ts";

@@ -9,6 +9,7 @@ import { Trim } from "../../../src/dht/repair/trim.ts";
 import { FakeGoNode } from "../../support/fakes/fake-go-node.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { IDLE } from "../../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../../support/fakes/views.ts";
@@ -37,6 +38,7 @@ describe("repair in a cluster with Go nodes", () => {
     const clock = new SystemClock();
     const surplus: Key[] = [];
     const made = new Repair({
+      mayBeHere: () => true,
       ...IDLE.repair,
       view: () => viewOf(view),
       rate: new RateLimit(1e9, clock),
@@ -94,6 +96,7 @@ test("trimming neither asks a Go node to vouch nor counts its replica", async ()
   jest.spyOn(view, "order").mockReturnValue([view.node("go"), view.node("b"), view.ownNode] as never);
   const marked: Key[] = [];
   const trim = new Trim({
+    epochs: NO_EPOCHS,
     view: () => view,
     localPeer: {
       store: own.store,

@@ -7,6 +7,7 @@ import { receiveUpload } from "../../../src/dht/replica/staged-upload.ts";
 import { MemoryBackend } from "../../../src/dht/storage/memory.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
+import { WITHOUT_HOMES } from "../../support/fakes/no-epochs.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { viewOf } from "../../support/fakes/views.ts";
 
@@ -33,6 +34,7 @@ function setUp({ count = 3, writeQuorum = 2 } = {}) {
     inTransit: new InTransit(),
     onFailed: jest.fn(),
     verifyOwn: jest.fn(),
+    ...WITHOUT_HOMES,
     onUnderReplicated: jest.fn(),
   };
   let uploadCount = 0;

@@ -7,7 +7,7 @@ import { ManualClock } from "../../support/fakes/manual-clock.ts";
 import { isPending } from "../../support/fakes/stub.ts";
 import { nodeInfoOf } from "../../support/gossip/node-infos.ts";
 
-const HEARTBEAT_ANSWER_MAX_BYTES = 512 * 1024;
+const HEARTBEAT_ANSWER_MAX_BYTES = 1_048_576;
 type Answer = (req: IncomingMessage, res: ServerResponse, body: string) => void;
 
 const client = new NodeClient({ nodeSecret: () => "derived-secret", authorities: undefined });

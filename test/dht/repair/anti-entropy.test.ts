@@ -13,6 +13,7 @@ import { WriteState } from "../../../src/dht/replica/write-state.ts";
 import { Inventory } from "../../../src/dht/storage/inventory.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
@@ -51,6 +52,7 @@ async function setUp() {
     log,
   });
   const service = new AntiEntropy({
+    epochs: NO_EPOCHS,
     backend,
     segments: null,
     localPeer,

@@ -27,6 +27,7 @@ function setUp({ isLinkBusy = false, hasClients = false, holderCount = 2 } = {})
   target.put = (...args) => clock.sleep(1_000).then(() => put(...args));
   const view = () => viewOf({ peers, replication: 3 });
   const repair = new Repair({
+    mayBeHere: () => true,
     ...IDLE.repair,
     view,
     rate: { take: async () => undefined },

@@ -53,6 +53,7 @@ function setUp(options: Partial<ViewOptions> & { bytesPerSecond?: number } = {})
   const clock = new ManualClock();
   const surplus: Key[] = [];
   const repair = new Repair({
+    mayBeHere: () => true,
     ...IDLE.repair,
     view: () => viewOf({ peers, replication: 3, ...view }),
     rate: new RateLimit(bytesPerSecond, clock),

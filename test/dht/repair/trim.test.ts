@@ -5,6 +5,7 @@ import { TRIM_QUEUE_MAX_COUNT, Trim, type TrimOptions } from "../../../src/dht/r
 import type { Generation } from "../../../src/dht/storage/backend.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { type ViewOptions, viewOf } from "../../support/fakes/views.ts";
 
@@ -63,6 +64,7 @@ async function setUp(
     return made;
   };
   const trim = new Trim({
+    epochs: NO_EPOCHS,
     view,
     localPeer,
     graceMs: GRACE_MS,

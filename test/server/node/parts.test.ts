@@ -1,7 +1,9 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
+import type { StatusContext } from "../../../src/api/serving/context.ts";
 import { Metrics } from "../../../src/api/serving/metrics.ts";
+import { ClusterFigures } from "../../../src/api/status/cluster-figures.ts";
 import { loadConfig } from "../../../src/config/config.ts";
 import { trustedAuthorities } from "../../../src/config/trust.ts";
 import { STOP_TIMEOUT_MS } from "../../../src/core/limits.ts";
@@ -43,6 +45,7 @@ function setUp(hanging = "") {
   const members = {
     ...part("members"),
     cluster: part("cluster"),
+    epochFile: { close: async () => undefined },
     gossip: { gossip: { ...part("gossip"), leave: step("leave") } },
   };
   const parts = stub<NodeParts>({
@@ -214,62 +217,61 @@ test("a Go member gets a peer of its own kind", async () => {
 test("the metrics show the figures of all parts", async () => {
   const amount = (count: number) => ({ count, bytes: 10 * count });
   const metrics = new Metrics();
-  addGauges(
-    metrics,
-    stub({
-      cluster: { view: () => ({ nodes: [{ live: true, peer: {} }, { live: false }] }) },
-      replicator: { provides: () => false },
-      writes: { isWriteable: true, freeBytes: 2 },
-      cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
-      clock: new ManualClock(),
-      backupStatus: () => null,
-      indexStatus: () => ({ waiting: 7 }),
-      objects: {
-        status: () => ({ stale_reads: 103 }),
-        backups: { schedules: { list: () => [] }, last: () => ({ age_seconds: 104, overdue: true, problems: 105 }) },
-      },
-      lostFiles: { counts: { lost: 101, unavailable: 102 } },
-      lostBlobs: { counts: { lost: 106, unavailable: 107 } },
-      blobCounter: { totals: async () => ({ count: 108, bytes: 109, estimated: true }) },
-      s3Figures: () => ({ requests: { get: 8 }, bytes_out: 9, bytes_in: 10, retries: 11, failures: 12 }),
-      antiEntropy: {
-        status: () => ({
-          inventory: { keys: 13 },
-          reconcile: { postponedBlobs: null, missingCopies: 14, passes: 15, lastPassSeconds: 16 },
-          repair: { waiting: 10, retries: 7, sent_bytes: 18 },
-          trim: { waiting: 19, refused: 20 },
-          scrub: {
-            storedBytes: 21,
-            passes: 22,
-            visited: 23,
-            bytes: 24,
-            secondsLeft: 25,
-            unreadable: 26,
-            lastPassAgeSeconds: 110,
-            dueSeconds: -111,
-          },
-          vanished: { count: 112 },
-          quarantined: 27,
-          drain: { lacking: 28 },
-        }),
-      },
-      certificate: () => undefined,
-      gossip: () => ({
-        healthScore: 29,
-        packetsOut: amount(30),
-        packetsIn: amount(31),
-        streamBytesOut: 32,
-        streamBytesIn: 33,
-        messagesIn: { ping: amount(34) },
-        messagesOut: { ack: amount(35) },
-        drops: { busy: 36 },
-        members: [
-          { name: "a", probeMs: 37 },
-          { name: "b", probeMs: null },
-        ],
+  const context = stub<StatusContext>({
+    epochs: { trusted: null },
+    cluster: { view: () => ({ nodes: [{ live: true, peer: {} }, { live: false }] }) },
+    replicator: { provides: () => false },
+    writes: { isWriteable: true, freeBytes: 2 },
+    cache: { figures: () => ({ blobs: 3, bytes: 4, hits: 5, misses: 6 }) },
+    clock: new ManualClock(),
+    backupStatus: () => null,
+    indexStatus: () => ({ waiting: 7 }),
+    objects: {
+      status: () => ({ stale_reads: 103 }),
+      backups: { schedules: { list: () => [] }, last: () => ({ age_seconds: 104, overdue: true, problems: 105 }) },
+    },
+    lostFiles: { counts: { lost: 101, unavailable: 102 } },
+    lostBlobs: { counts: { lost: 106, unavailable: 107 } },
+    blobCounter: { sums: async () => ({ count: 108, bytes: 109, estimated: true }) },
+    s3Figures: () => ({ requests: { get: 8 }, bytes_out: 9, bytes_in: 10, retries: 11, failures: 12 }),
+    antiEntropy: {
+      status: () => ({
+        inventory: { keys: 13 },
+        reconcile: { postponedBlobs: null, missingCopies: 14, passes: 15, lastPassSeconds: 16 },
+        repair: { waiting: 10, retries: 7, sent_bytes: 18 },
+        trim: { waiting: 19, refused: 20 },
+        scrub: {
+          storedBytes: 21,
+          passes: 22,
+          visited: 23,
+          bytes: 24,
+          secondsLeft: 25,
+          unreadable: 26,
+          lastPassAgeSeconds: 110,
+          dueSeconds: -111,
+        },
+        vanished: { count: 112 },
+        quarantined: 27,
+        drain: { lacking: 28 },
       }),
+    },
+    certificate: () => undefined,
+    gossip: () => ({
+      healthScore: 29,
+      packetsOut: amount(30),
+      packetsIn: amount(31),
+      streamBytesOut: 32,
+      streamBytesIn: 33,
+      messagesIn: { ping: amount(34) },
+      messagesOut: { ack: amount(35) },
+      drops: { busy: 36 },
+      members: [
+        { name: "a", probeMs: 37 },
+        { name: "b", probeMs: null },
+      ],
     }),
-  );
+  });
+  addGauges(metrics, context, new ClusterFigures(context));
   // Dashboards of operators depend on the names. After a change, check the result of `jest -u`.
   expect((await metrics.page()).text.match(/^cask_\S+ (?!0$).*/gm)?.join("\n")).toMatchSnapshot();
 });

@@ -2,6 +2,7 @@ import { NO_UPPER_LAYER } from "../../../src/dht/node/upper-layer.ts";
 import { DhtWiring } from "../../../src/dht/node/wiring.ts";
 import type { Refusals } from "../../../src/dht/repair/refusals.ts";
 import type { BlobFates } from "../../../src/dht/replica/blob-fates.ts";
+import { NO_EPOCHS, WITHOUT_HOMES } from "./no-epochs.ts";
 import { stub } from "./stub.ts";
 
 /** Returns hooks that do nothing, for a part that is tested without the rest of a node. */
@@ -29,13 +30,14 @@ export const IDLE = {
   sqliteFile: { onDamaged: () => undefined },
   segments: { hasRoomFor: async () => true },
   put: {
+    ...WITHOUT_HOMES,
     fates: NO_FATES,
     onStored: () => undefined,
     onUnderReplicated: () => undefined,
     verifyOwn: async () => true,
     onFailed: async () => undefined,
   },
-  heartbeat: { onClusterId: () => undefined },
+  heartbeat: { epochs: NO_EPOCHS, onClusterId: () => undefined },
   incoming: { assertSameCluster: async () => undefined },
   feedQuery: { authorize: () => undefined },
   handover: { beginErasure: () => undefined, pushMetadata: async () => true },

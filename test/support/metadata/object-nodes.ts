@@ -75,7 +75,7 @@ export async function openObjectNodes({ names = "ab", quorum = 2, isNew = false 
       onUnderReplicated: jest.fn(),
     }),
   );
-  const get = new Get(stub({ ...forBlobs, mayBeHere: () => false, onFetched: jest.fn() }));
+  const get = new Get(stub({ ...forBlobs, epochs: IDLE.put.epochs, mayBeHere: () => false, onFetched: jest.fn() }));
 
   const nodes = [...names].map((self) => {
     const metastore = network.metastores[self]!;

@@ -35,6 +35,7 @@ import type { UniqueObjects } from "../../../src/model/objects/unique-objects.ts
 import type { Machine } from "../../../src/server/node/machine.ts";
 import { buildParts, type NodeParts, startParts, stopParts } from "../../../src/server/node/parts.ts";
 import { Wiring } from "../../../src/server/node/wiring.ts";
+import { NO_EPOCHS } from "../fakes/no-epochs.ts";
 import { statusContextOf } from "./health/status-context.ts";
 import type { SimClock, SimTime } from "./sim-clock.ts";
 import type { SimNetwork } from "./sim-network.ts";
@@ -80,6 +81,8 @@ export interface SimSettings {
     readonly maxSegmentBytes?: number;
     readonly checkpointEveryBytes?: number;
   };
+  /** The node knows no epochs, so it neither announces any nor keeps a pledge. */
+  readonly isRelease011?: boolean;
   /** Whether the metadata database takes space on the disk. */
   readonly chargesForMetadata?: boolean;
   readonly backlogSizes?: BacklogSizes;
@@ -297,6 +300,7 @@ export class NodeRun implements ServingNode {
     const { localPeer, identity } = parts.replicas;
     Object.assign(this, { parts, cluster, placements, heartbeat, objects, comparison, multipart, uniqueObjects });
     Object.assign(this, { localPeer, identity, blobs: parts.blobs, antiEntropy: parts.antiEntropy });
+    if (this.settings.isRelease011) forgetEpochs(parts);
     this.observe(parts);
     const join = async (): Promise<StepResult> => {
       if (!cluster.joined) await Promise.all(this.options.neighbors.map((url) => this.meet(url)));
@@ -504,6 +508,12 @@ export class NodeRun implements ServingNode {
       }
     });
   }
+}
+
+function forgetEpochs({ members: { epochs, epochFile } }: NodeParts): void {
+  const nothing = { ...NO_EPOCHS, epoch: undefined, noteViewChange: () => undefined, step: async () => "idle" };
+  Object.defineProperties(epochs, Object.getOwnPropertyDescriptors(nothing));
+  Object.assign(epochFile, { announced: undefined });
 }
 
 function configOf({ uuid, url, neighbors, settings }: NodeOptions) {

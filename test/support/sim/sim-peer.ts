@@ -17,6 +17,7 @@ import type {
   ByteRange,
   HasOptions,
   KeysPage,
+  OnAbsent,
   PutReceipt,
   RemotePeer,
   ReplicaDescription,
@@ -24,7 +25,6 @@ import type {
   Vouch,
   VouchRequest,
 } from "../../../src/dht/peer/peer.ts";
-import { withMembers } from "../../../src/dht/peer/peer.ts";
 import type { LocalPeer } from "../../../src/dht/replica/local-peer.ts";
 import { isSmall, readVerified, verifiedChunks } from "../../../src/dht/replica/verify.ts";
 import type { VouchServer } from "../../../src/dht/replica/vouch-server.ts";
@@ -52,7 +52,7 @@ import type { Reached, SimNetwork } from "./sim-network.ts";
 /** What a peer needs of the target process. */
 export interface ServingNode extends Reached {
   readonly localPeer: LocalPeer;
-  readonly blobs: { readonly journal: UploadJournal };
+  readonly blobs: { readonly journal: UploadJournal; readonly lookUp: RemotePeer["has"] };
   readonly vouchServer: VouchServer;
   readonly parts: { readonly cleanUp: CleanUp };
   readonly cluster: Cluster;
@@ -112,15 +112,18 @@ export class SimPeer implements RemotePeer, Omit<Handlers, "askAboutAction"> {
     }, signal);
   }
 
-  async get(key: Key, range?: ByteRange, signal?: AbortSignal): Promise<BlobBody | null> {
+  async get(key: Key, range?: ByteRange, signal?: AbortSignal, onAbsent?: OnAbsent): Promise<BlobBody | null> {
     const answer = await this.call(async (node) => {
       const body = await node.localPeer.get(key, range);
-      if (!body) return null;
+      if (!body) return (await node.blobs.lookUp([key], undefined, { trustsInventory: true }))[0] as ReplicaStatus;
       if (range) return { sizeBytes: body.sizeBytes, bytes: await gather(body.chunks) };
       if (isSmall(body.sizeBytes)) return { sizeBytes: body.sizeBytes, bytes: await readVerified(body, key) };
       return { sizeBytes: body.sizeBytes, bytes: await gather(verifiedChunks(body, key)) };
     }, signal);
-    if (!answer) return null;
+    if ("state" in answer) {
+      if (answer.state === "absent") onAbsent?.(answer);
+      return null;
+    }
     const cutAt = this.options.network.cuts() ? Math.floor(answer.bytes.length / 2) : null;
     return {
       sizeBytes: answer.sizeBytes,
@@ -141,11 +144,7 @@ export class SimPeer implements RemotePeer, Omit<Handlers, "askAboutAction"> {
   }
 
   has(keys: readonly Key[], signal?: AbortSignal, options?: HasOptions): Promise<ReplicaStatus[]> {
-    return this.call(
-      async (node) =>
-        withMembers(await node.localPeer.has(keys, undefined, options), node.cluster.view().membersDigest),
-      signal,
-    );
+    return this.call((node) => node.blobs.lookUp(keys, undefined, options), signal);
   }
 
   vouch(request: VouchRequest, _sizeBytes: number, signal?: AbortSignal): Promise<Vouch[]> {

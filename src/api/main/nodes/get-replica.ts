@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { CaskError } from "../../../core/errors.ts";
+import { CaskError, hasCode } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
 import { LOCAL_READ_TIMEOUT_MS } from "../../../core/limits.ts";
 import { FRAMES_TYPE } from "../../../dht/peer/frames.ts";
@@ -33,7 +33,10 @@ export async function getLocal(
   const acceptsFrames = req.method === "GET" && req.headers.accept?.includes(FRAMES_TYPE);
   if (!acceptsFrames) return serveBlob(req, res, { key, content, stallMs, headers, isInternal: true });
 
-  const { opened, range } = await openRequested(content, req.headers.range, closeSignal(res));
+  const { opened, range } = await openRequested(content, req.headers.range, closeSignal(res)).catch(async (error) => {
+    if (hasCode(error, "NOT_FOUND")) await addHolding(context, res, key);
+    throw error;
+  });
   const { sizeBytes } = opened;
   if (opened.kind === "whole") {
     // The receiver hashes a small blob before it passes any byte on.
@@ -45,6 +48,12 @@ export async function getLocal(
     headers: { ...headers, "content-type": FRAMES_TYPE, [HEADER.blobSize]: sizeBytes },
     stallMs,
   });
+}
+
+/** Saves the caller's search another request. The storage has just been asked. */
+async function addHolding({ lookUp }: PeerContext, res: ServerResponse, key: Key): Promise<void> {
+  const [status] = await lookUp([key], undefined, { trustsInventory: true });
+  if (status?.state === "absent") res.setHeader(HEADER.holding, JSON.stringify(status));
 }
 
 async function openRequested(

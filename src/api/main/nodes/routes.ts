@@ -1,5 +1,4 @@
 import { parseJournalCursor } from "../../../dht/peer/journal-protocol.ts";
-import { withMembers } from "../../../dht/peer/peer.ts";
 import { PATH } from "../../../dht/peer/protocol.ts";
 import {
   digestsJson,
@@ -19,7 +18,7 @@ import { deleteLocal, postLocal, putLocal } from "./put-replica.ts";
 
 /** What other nodes ask about replicas. These routes never call another node, and require the cluster secret. */
 export function replicaRoutes(context: PeerContext): Handlers {
-  const { cluster, localPeer, vouchServer, placements } = context;
+  const { localPeer, vouchServer, placements } = context;
   /** Background work yields to the requests that move replicas. */
   const transfer = (handler: Handler) =>
     guarded(context, (req, res) => {
@@ -33,13 +32,13 @@ export function replicaRoutes(context: PeerContext): Handlers {
     [`POST ${PATH.local}`]: guarded(context, (req, res) => postLocal(context, req, res)),
     [`POST ${PATH.batch}`]: transfer((req, res) => putBatch(context, req, res)),
     [`POST ${PATH.fetch}`]: transfer((req, res) => fetchBatch(context, req, res)),
-    [`POST ${PATH.has}`]: jsonRoute(context, async (json, signal) => {
-      const statuses = await localPeer.has(parseHasRequest(json), signal, parseHasOptions(json));
-      return { holdings: withMembers(statuses, cluster.view().membersDigest) };
-    }),
+    [`POST ${PATH.has}`]: jsonRoute(context, async (json, signal) => ({
+      holdings: await context.lookUp(parseHasRequest(json), signal, parseHasOptions(json)),
+    })),
     [`POST ${PATH.describe}`]: jsonRoute(context, async (json, signal) => ({
       replicas: await localPeer.describe(parseHasRequest(json), signal),
       ...(json["sample"] === true && { sample: await context.ownSample.answer() }),
+      ...(json["share"] === true && { share: await context.ownShare(signal) }),
     })),
     [`POST ${PATH.uploads}`]: jsonRoute(context, (json) => context.journal.read(parseJournalCursor(json["after"]))),
     [`POST ${PATH.vouch}`]: jsonRoute(context, async (json, signal) => {

@@ -21,6 +21,7 @@ import { OVERVIEW_MESSAGE } from "../../schemas/overview.ts";
 import { ACTION_MESSAGE } from "../../serving/actions.ts";
 import type { MemberContext } from "../../serving/context.ts";
 import type { Handlers } from "../../serving/handlers.ts";
+import { FIGURES_MESSAGE } from "../../status/cluster-figures.ts";
 import { answerOverview } from "../../status/snapshot.ts";
 import { guarded } from "../nodes/guard.ts";
 import { jsonRoute, readJson } from "../nodes/json-route.ts";
@@ -64,7 +65,9 @@ export function memberRoutes(context: MemberContext): Handlers {
       state: context.actions.stateOf(ACTION_MESSAGE.parseRequest(json).digest),
     })),
     [`POST ${OVERVIEW_MESSAGE.path}`]: jsonRoute(context, (json) =>
-      answerOverview(context.status, OVERVIEW_MESSAGE.parseRequest(json)),
+      FIGURES_MESSAGE.parseRequest(json).figures
+        ? context.figures.report()
+        : answerOverview(context.status, OVERVIEW_MESSAGE.parseRequest(json)),
     ),
   };
 }

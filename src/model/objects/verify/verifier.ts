@@ -1,6 +1,6 @@
 import { messageOf } from "../../../core/errors.ts";
 import type { Key } from "../../../core/key.ts";
-import { askEverybody } from "../../../dht/blobs/search.ts";
+import { askEverybody } from "../../../dht/blobs/lookup.ts";
 import type { ReplicaStatus } from "../../../dht/peer/peer.ts";
 import { chunksOf, closing, copiesOf } from "../../../dht/replica/opened.ts";
 import { hasCustomerKey } from "../../encryption/hashes.ts";

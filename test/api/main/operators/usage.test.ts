@@ -1,5 +1,6 @@
 import { CaskError } from "../../../../src/core/errors.ts";
-import { BlobCounter, type BlobTotals } from "../../../../src/dht/blobs/counter.ts";
+import { BlobCounter } from "../../../../src/dht/blobs/counter.ts";
+import type { BlobTotals } from "../../../../src/dht/peer/sample-protocol.ts";
 import { SIZES_BATCH_COUNT } from "../../../../src/model/metadata/store/sizes.ts";
 import { startNode } from "../../../../src/server/node/start-node.ts";
 import { allow, BOSS, deny, forEverybody, policy } from "../../../support/access/policies.ts";

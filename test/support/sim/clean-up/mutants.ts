@@ -55,7 +55,7 @@ export const CLEAN_UP_MUTANTS = [
     name: "partly-deleted-blob-gets-404",
     what: "a search assumes the usual number of replicas, although a download has saved only one",
     test: "test/dht/blobs/get.test.ts",
-    edits: [{ file: "src/dht/blobs/search.ts", from: "status.tombstone?.isPartial", to: "!status" }],
+    edits: [{ file: "src/dht/blobs/lookup.ts", from: "status.tombstone?.isPartial", to: "!status" }],
   },
   {
     name: "marks-never-lapse",

@@ -1,0 +1,112 @@
+/** The gauges that are the same on all nodes, and take a request to each of them. */
+
+import * as v from "valibot";
+import { withTimeout } from "../../core/async/deadlines.ts";
+import { reused } from "../../core/async/reused.ts";
+import { CaskError } from "../../core/errors.ts";
+import { mapOf, type Parsed } from "../../core/json.ts";
+import { FIRST_KEY } from "../../core/key-range.ts";
+import { PEER_ASK_TIMEOUT_MS, SMALL_CLUSTER_MAX_COUNT } from "../../core/limits.ts";
+import type { Message, Messenger } from "../../dht/peer/messages.ts";
+import { PATH } from "../../dht/peer/protocol.ts";
+import { BLOB_TOTALS } from "../../dht/peer/sample-protocol.ts";
+import type { StatusContext } from "../serving/context.ts";
+import { clusterSpaceOf } from "./capacity.ts";
+import { assessHealth, SEVERITY } from "./health/health.ts";
+import { measureHealth } from "./snapshot.ts";
+import { readObjectSizes } from "./space.ts";
+import type { Survey } from "./survey.ts";
+
+/** Scrapes share a measurement for this time. */
+export const HEALTH_MAX_AGE_MS = 5_000;
+
+/** The space also takes queries of the metadata. */
+const SPACE_MAX_AGE_MS = 60_000;
+
+/** After the reporter has failed, a node measures for itself for this time, so that its scrapes don't wait twice. */
+const ALONE_MS = 60_000;
+
+const bytes = v.nullish(v.number());
+
+export type Figures = Parsed<typeof FIGURES>;
+const FIGURES = v.object({
+  /** The severity of each notice, by its code. */
+  notices: mapOf(v.number()),
+  space: v.nullable(v.object({ current_bytes: bytes, history_bytes: bytes, shortfall_bytes: bytes })),
+  blobs: v.nullable(BLOB_TOTALS),
+});
+
+/** A node of 0.11 answers with its overview, which is refused here. */
+export const FIGURES_MESSAGE: Message<{ readonly figures: boolean }, Figures> = {
+  path: PATH.overview,
+  parseRequest: (json) => ({ figures: json["figures"] === true }),
+  parseAnswer: (json) => v.parse(FIGURES, json),
+  stallMs: PEER_ASK_TIMEOUT_MS,
+};
+
+/**
+ * If each node of a large cluster measured for itself, a round of scrapes would grow with the square of the nodes. So
+ * one node is the reporter, and the others ask it.
+ */
+export class ClusterFigures {
+  private readonly context: StatusContext;
+  private readonly measured: () => Promise<Figures | null>;
+  private readonly spaceOf;
+  private asking: Promise<Figures | null> | undefined;
+  private aloneUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: StatusContext) {
+    this.context = context;
+    this.measured = reused(context.clock, HEALTH_MAX_AGE_MS, () => this.measure());
+    this.spaceOf = reused(context.clock, SPACE_MAX_AGE_MS, async (survey: Survey) =>
+      clusterSpaceOf(survey, await readObjectSizes(context)),
+    );
+  }
+
+  /** The gauges of one scrape share a request. Never rejects. */
+  read(): Promise<Figures | null> {
+    const reporter = this.asking ? undefined : this.reporter();
+    if (reporter) {
+      this.asking = this.ask(reporter).finally(() => {
+        this.asking = undefined;
+      });
+    }
+    return this.asking ?? this.measured();
+  }
+
+  /** Answers another node. */
+  async report(): Promise<Figures> {
+    const figures = await this.measured();
+    if (figures?.space) return figures;
+    throw new CaskError("DONT_KNOW", "this node can't measure the cluster");
+  }
+
+  private reporter(): Messenger | undefined {
+    const { cluster, clock } = this.context;
+    const view = cluster.view();
+    if (view.nodes.length <= SMALL_CLUSTER_MAX_COUNT || clock.nowMs() < this.aloneUntilMs) return undefined;
+    return view.order(FIRST_KEY).find(({ suspect, peer }) => !suspect && !peer.isGo)?.peer.member;
+  }
+
+  private async ask(reporter: Messenger): Promise<Figures | null> {
+    const { clock, log } = this.context;
+    const late = () => new CaskError("PEER_SLOW", `no figures within ${PEER_ASK_TIMEOUT_MS} ms`);
+    try {
+      return await withTimeout(clock, PEER_ASK_TIMEOUT_MS, reporter.ask(FIGURES_MESSAGE, { figures: true }), late);
+    } catch (error) {
+      log.debug({ err: error }, "got no figures of the cluster from another node");
+      this.aloneUntilMs = clock.nowMs() + ALONE_MS;
+      return this.measured();
+    }
+  }
+
+  private async measure(): Promise<Figures> {
+    const { context } = this;
+    const [facts, blobs] = await Promise.all([measureHealth(context).catch(() => null), context.blobCounter.sums()]);
+    const space = facts && context.replicator.provides("completeCopy") ? await this.spaceOf(facts.survey) : null;
+    const notices = facts ? assessHealth({ ...facts, space: space ?? undefined }).notices : [];
+    // Of several notices with one code, the most severe must come last.
+    const severities = notices.toReversed().map(({ code, level }) => [code, SEVERITY[level]]);
+    return { notices: Object.fromEntries(severities), space, blobs };
+  }
+}

@@ -1,0 +1,77 @@
+import * as v from "valibot";
+import { CaskError } from "../../../core/errors.ts";
+import { count, parserOf } from "../../../core/json.ts";
+import type { FileSystem } from "../../storage/fs/file-system.ts";
+import { StateFile } from "../../storage/fs/state-file.ts";
+import { type HomePlan, parseHomePlan } from "./home-map.ts";
+
+/** The homes that other nodes may be relying on, and the epoch in which they do. */
+export interface Pledge {
+  readonly epoch: number;
+  readonly plan: HomePlan;
+}
+
+const STAGES = ["entered", "checked", "confirmed"] as const;
+
+/** `Epochs` explains these. From the stage `checked` on, the pledge is that of this epoch. */
+export interface EpochState {
+  /** 0 before the first one. */
+  readonly epoch: number;
+  readonly stage: (typeof STAGES)[number];
+  readonly pledge: Pledge | null;
+}
+
+const PLEDGE = v.object({ epoch: count(1), plan: v.pipe(v.unknown(), v.transform(parseHomePlan)) });
+const STATE = v.object({ epoch: count(), stage: v.picklist(STAGES), pledge: v.nullable(PLEDGE) });
+
+const explain = (field: string, why: string) => `${field}: ${why}`;
+const parseState: (json: unknown) => EpochState = parserOf(STATE, explain);
+
+/** Throws BAD_REQUEST. */
+export const parsePledge: (json: unknown) => Pledge = parserOf(PLEDGE, explain);
+
+/** What a node announces: its epoch, the id of its homes if it has any, and "!" once it has checked its blobs. */
+export function announcementOf(epoch: number, homesId: string | undefined, isChecked: boolean): string {
+  return `${epoch}${homesId === undefined ? "" : `.${homesId}`}${isChecked ? "!" : ""}`;
+}
+
+export function epochIn(announcement: string | undefined): number {
+  return Number(/^\d{1,15}/.exec(announcement ?? "")?.[0] ?? 0);
+}
+
+/** `epoch.json`. A node announces only what it has saved here. */
+export class EpochFile {
+  saved: EpochState;
+  announced: string;
+  private readonly file: StateFile;
+  private isClosed = false;
+
+  private constructor(file: StateFile, saved: EpochState) {
+    this.file = file;
+    this.saved = saved;
+    this.announced = announcementOf(saved.epoch, undefined, false);
+  }
+
+  static async load(stateFolder: string, files?: FileSystem): Promise<EpochFile> {
+    const file = new StateFile(stateFolder, "epoch.json", files);
+    const json = await file.read(parseState);
+    try {
+      return new EpochFile(file, json ? parseState(json) : { epoch: 0, stage: "entered", pledge: null });
+    } catch (error) {
+      throw new CaskError("BAD_ROOT", "epoch.json is invalid: move it away, and this node asks the others", error);
+    }
+  }
+
+  async save(state: EpochState, announcement: string): Promise<void> {
+    if (this.isClosed) throw new CaskError("STOPPING", "this node is stopping");
+    await this.file.write(state);
+    this.saved = state;
+    this.announced = announcement;
+  }
+
+  /** After this, a late request writes nothing into a folder that this node has given up. */
+  close(): Promise<void> {
+    this.isClosed = true;
+    return this.file.written();
+  }
+}
