@@ -6,7 +6,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { Agent, request } from "undici";
 import { forEachOf } from "../../src/core/async/concurrently.ts";
-import { until } from "../support/processes/processes.ts";
+import { IDLE_PASSES_COUNT } from "../../src/dht/repair/idle-passes.ts";
+import { compareAll, growTo, switchWorker } from "../support/scale/growth.ts";
 import { MeteredCluster, type Usage } from "../support/scale/metered-cluster.ts";
 
 /**
@@ -17,15 +18,14 @@ import { MeteredCluster, type Usage } from "../support/scale/metered-cluster.ts"
 const { values } = parseArgs({
   options: {
     nodes: { type: "string", default: "10,30,100" },
-    idle: { type: "string", default: "120" },
-    gossip: { type: "string", default: "lan" },
+    idle: { type: "string", default: "90" },
+    gossip: { type: "string", default: "wan" },
     main: { type: "string", default: "dist/main.js" },
   },
 });
 
 const BLOB_BYTES = 4_096;
 const CLIENTS_COUNT = 2;
-const JOINING_COUNT = 5;
 
 /** The requests grow with the nodes, so that each node has run its code equally often at every size. */
 const REQUESTS_PER_NODE = 40;
@@ -36,7 +36,11 @@ const NODES_PER_ENTRY = 10;
 /** Longer than a node keeps the figures of a scrape. */
 const SCRAPE_EVERY_MS = 15_000;
 
-const SECRET = "a secret of the campaign";
+/** A node makes rounds of the metadata protocol for ten seconds after it was used. */
+const REST_MS = 15_000;
+
+/** With the default settings, an idle node compares its blobs this often. */
+const IDLE_COMPARISON_SECONDS = 60 * IDLE_PASSES_COUNT;
 
 const dispatcher = new Agent();
 const folder = mkdtempSync(path.join(tmpdir(), "cask-scale-"));
@@ -44,7 +48,6 @@ const cluster = new MeteredCluster({
   main: path.resolve(values.main),
   folder,
   settings: {
-    CASK_CLUSTER_SECRET: SECRET,
     CASK_WRITE_QUORUM: "2",
     CASK_GOSSIP_PROFILE: values.gossip,
     CASK_KEEP_FREE: "1MiB",
@@ -57,33 +60,6 @@ async function send(url: string, expected: number, options: { method?: string; b
   const text = await body.text();
   if (statusCode !== expected) throw new Error(`${url} answered ${statusCode}: ${text}`);
   return text;
-}
-
-async function isAtRest(url: string): Promise<boolean> {
-  const { members, repair } = JSON.parse(await send(`${url}/status/`, 200));
-  const aliveCount = members.filter(({ state }: { state: string }) => state === "alive").length;
-  return aliveCount === cluster.urls.length - 1 && repair.reconcile.caughtUp && repair.repair.waiting === 0;
-}
-
-async function waitForRest(urls: readonly string[]): Promise<void> {
-  const deadlineMs = Date.now() + 600_000;
-  for (const url of urls) {
-    while (!(await isAtRest(url).catch(() => false))) {
-      if (Date.now() > deadlineMs) throw new Error(`${url} does not come to rest`);
-      await sleep(500);
-    }
-  }
-}
-
-async function growTo(count: number): Promise<void> {
-  while (cluster.urls.length < count) {
-    await cluster.add(Math.min(JOINING_COUNT, count - cluster.urls.length));
-    await waitForRest(cluster.urls.slice(-1));
-  }
-  await waitForRest(cluster.urls);
-  const asksFew = async () => /^cask_search_nodes 6$/m.test(await send(`${cluster.urls[0]}/metrics`, 200));
-  await until("a search asks six nodes", asksFew, 120_000).catch((error) => console.log(error.message));
-  await sleep(15_000); // a node makes rounds of the metadata protocol for ten seconds after a change
 }
 
 interface Costs {
@@ -105,7 +81,7 @@ function costsOf(what: string, usage: Usage, count: number, idle?: Usage): Costs
   };
 }
 
-async function measureRequests(idle: Usage): Promise<Record<string, Costs>> {
+async function measureRequests(): Promise<Map<string, Usage>> {
   const { urls } = cluster;
   const count = REQUESTS_PER_NODE * urls.length;
   const entryOf = (i: number) => urls.at(-1 - (i % Math.ceil(urls.length / NODES_PER_ENTRY)));
@@ -121,7 +97,7 @@ async function measureRequests(idle: Usage): Promise<Record<string, Costs>> {
     "miss, HEAD": (i) => send(missing(i), 404, { method: "HEAD" }),
     "miss, GET": (i) => send(missing(i), 404),
   };
-  const costs: Record<string, Costs> = {};
+  const usages = new Map<string, Usage>();
   for (const [kind, one] of Object.entries(kinds)) {
     const run = (first: number, length: number) =>
       forEachOf(
@@ -130,9 +106,9 @@ async function measureRequests(idle: Usage): Promise<Record<string, Costs>> {
         async (i) => void (await one(i)),
       );
     await run(count, count / 2); // opens the connections
-    costs[kind] = costsOf(kind, await cluster.during(() => run(0, count)), count, idle);
+    usages.set(kind, await cluster.during(() => run(0, count)));
   }
-  return costs;
+  return usages;
 }
 
 /** Spreads the scrapes over the interval, as Prometheus does. */
@@ -145,15 +121,25 @@ async function scrapeAll(): Promise<void> {
 }
 
 async function measure(count: number): Promise<Record<string, Costs>> {
-  await growTo(count);
-  console.log(`${count} nodes, after ${process.uptime().toFixed(0)} s`);
-  const idle = await cluster.during(() => sleep(1_000 * Number(values.idle)));
-  const idleCosts = costsOf("idle", idle, count * idle.seconds);
-  const ofRequests = await measureRequests(idle);
+  await growTo(cluster, count, (what) => console.log(`${process.uptime().toFixed(0)} s: ${what}`));
+  await switchWorker(cluster, "reconcile", "pause"); // comparisons are measured apart
+  await sleep(REST_MS);
+  const usages = await measureRequests();
+  const comparisons = await cluster.during(() => compareAll(cluster));
+  await switchWorker(cluster, "reconcile", "pause");
   await scrapeAll();
   const scrapes = await cluster.during(() => scrapeAll().then(scrapeAll));
-  const costs = { ...ofRequests, scrape: costsOf("scrape", scrapes, 2 * count, idle) };
-  const rows = Object.entries({ "idle, each node and second": idleCosts, ...costs });
+  await sleep(REST_MS);
+  const idle = await cluster.during(() => sleep(1_000 * Number(values.idle)));
+
+  const costs: Record<string, Costs> = {};
+  for (const [kind, usage] of usages) costs[kind] = costsOf(kind, usage, REQUESTS_PER_NODE * count, idle);
+  costs["scrape"] = costsOf("scrape", scrapes, 2 * count, idle);
+  const comparison = costsOf("comparison", comparisons, count, idle);
+  const quiet = costsOf("idle", idle, count * idle.seconds);
+  const perSecond = (name: keyof Costs) => quiet[name] + comparison[name] / IDLE_COMPARISON_SECONDS;
+  const idleCosts = { requests: perSecond("requests"), kB: perSecond("kB"), cpuMs: perSecond("cpuMs") };
+  const rows = Object.entries({ ...costs, comparison, "idle, each node and second": idleCosts });
   const rounded = (row: Costs) =>
     Object.fromEntries(Object.entries(row).map(([name, value]) => [name, +value.toFixed(2)]));
   console.table(Object.fromEntries(rows.map(([name, row]) => [name, rounded(row)])));

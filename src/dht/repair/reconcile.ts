@@ -261,6 +261,8 @@ export class Reconcile {
     // Nodes start at different places, so that they seldom send the same blob at the same time.
     const turn = Math.floor(this.options.random.next() * parts.length);
     const turned = [...parts.slice(turn), ...parts.slice(0, turn)];
+    // Each step asks all peers of its parts, so those that need peers come together.
+    if (parts.length > DIGEST_RANGES_MAX_COUNT) turned.sort((a, b) => Number(b.isOwner) - Number(a.isOwner));
     this.pass = {
       view,
       parts: turned,

@@ -26,6 +26,7 @@ export interface MeteredOptions {
 /** Plain nodes on this machine, which count what they use. Needs Linux, and no other traffic on the loopback. */
 export class MeteredCluster {
   readonly urls: string[] = [];
+  readonly secret = "a secret of the campaign";
   private readonly options: MeteredOptions;
   private readonly children: ChildProcess[] = [];
 
@@ -33,8 +34,8 @@ export class MeteredCluster {
     this.options = options;
   }
 
-  /** Starts further nodes, which find the cluster through the first two. */
-  async add(count: number): Promise<void> {
+  /** Starts further nodes, which find the cluster through the first two. Returns their URLs. */
+  async add(count: number): Promise<string[]> {
     const ports = await freePorts(2 * count);
     const urls = ports.slice(0, count).map((port) => `http://127.0.0.1:${port}`);
     const neighbors = [...this.urls, ...urls].slice(0, 2).join();
@@ -47,6 +48,7 @@ export class MeteredCluster {
         CASK_GOSSIP_PORT: String(ports[count + i]),
         CASK_BASE_URL: url,
         CASK_NEIGHBORS: neighbors,
+        CASK_CLUSTER_SECRET: this.secret,
         CASK_DISK_BACKEND_ROOT: root,
         ...this.options.settings,
       };
@@ -54,6 +56,7 @@ export class MeteredCluster {
       this.children.push(spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit", "ipc"] }));
       this.urls.push(url);
     }
+    return urls;
   }
 
   async during(work: () => Promise<unknown>): Promise<Usage> {

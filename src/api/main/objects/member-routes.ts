@@ -5,7 +5,7 @@ import { SMALL_BODY_MAX_BYTES } from "../../../core/limits.ts";
 import { isSupported, OLDEST_SUPPORTED_VERSION } from "../../../core/supported-versions.ts";
 import { parseCleanUpRequest } from "../../../dht/peer/clean-up-protocol.ts";
 import type { Message } from "../../../dht/peer/messages.ts";
-import { HEADER, PATH } from "../../../dht/peer/protocol.ts";
+import { HEADER, type Json, PATH } from "../../../dht/peer/protocol.ts";
 import {
   ANNOUNCE_CHANGES,
   ASK_ENCRYPTION,
@@ -15,6 +15,7 @@ import {
   QUERY_METADATA,
 } from "../../../model/metadata/protocol/messages.ts";
 import { ANSWER_TIMEOUT_MS } from "../../../model/metadata/protocol/metadata-protocol.ts";
+import { RepeatedAnswers } from "../../../model/metadata/protocol/repeated-fetches.ts";
 import { CHANGES_LINE_MAX_BYTES, type ChangesPart } from "../../../model/metadata/protocol/replication-protocol.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
 import { OVERVIEW_MESSAGE } from "../../schemas/overview.ts";
@@ -36,12 +37,13 @@ const WITH_VECTOR: ReadonlySet<string> = new Set([FETCH_CHANGES.path, ANNOUNCE_C
 /** What other nodes ask of the layers above the blobs. */
 export function memberRoutes(context: MemberContext): Handlers {
   const { exchange, decider, comparison, objects } = context;
+  const repeats = new RepeatedAnswers();
   const metadataRoute = <Request>(message: Message<Request, unknown>, answer: (request: Request) => Promise<unknown>) =>
     guarded(context, async (req, res) => {
-      sendJson(res, 200, await answer(await readRequest(context, req, message)));
+      sendJson(res, 200, await answer(message.parseRequest(await readRequest(context, req, message.path))));
     });
   return {
-    [`POST ${FETCH_CHANGES.path}`]: guarded(context, (req, res) => sendChanges(context, req, res)),
+    [`POST ${FETCH_CHANGES.path}`]: guarded(context, (req, res) => sendChanges(context, repeats, req, res)),
     [`POST ${ANNOUNCE_CHANGES.path}`]: metadataRoute(ANNOUNCE_CHANGES, (told) => exchange.answerAnnouncement(told)),
     [`POST ${DECIDE_CHANGE.path}`]: metadataRoute(DECIDE_CHANGE, async (change) => ({
       copies: await decider.decide(change),
@@ -72,26 +74,32 @@ export function memberRoutes(context: MemberContext): Handlers {
   };
 }
 
-async function sendChanges(context: MemberContext, req: IncomingMessage, res: ServerResponse): Promise<void> {
-  const request = await readRequest(context, req, FETCH_CHANGES);
+async function sendChanges(
+  context: MemberContext,
+  repeats: RepeatedAnswers,
+  req: IncomingMessage,
+  res: ServerResponse,
+): Promise<void> {
+  const json = repeats.expand(await readRequest(context, req, FETCH_CHANGES.path));
+  const request = FETCH_CHANGES.parseRequest(json);
   // A node that stops reading would keep a transaction open, and the log of SQLite would grow.
   res.setTimeout(context.writeTimeoutMs, () => res.destroy());
   const parts = await context.exchange.answerFetch(request);
   // Other members get no pauses: while many objects change, they might never catch up.
-  await sendLines(res, request.lacksNames ? withPauses(parts, context.clock) : parts);
+  if (request.lacksNames) return sendLines(res, withPauses(parts, context.clock));
+  await sendLines(
+    res,
+    parts.map((part) => repeats.shorten(part, request, json)),
+  );
 }
 
 /**
  * Refuses a release that is too old, because it would misread rows: it might serve ciphertext, ignore a Deny, or delete
  * noncurrent versions. Its requests for blobs are harmless.
  */
-async function readRequest<Request>(
-  context: MemberContext,
-  req: IncomingMessage,
-  { path, parseRequest }: Message<Request, unknown>,
-): Promise<Request> {
+async function readRequest(context: MemberContext, req: IncomingMessage, path: string): Promise<Json> {
   const json = await readJson(req, context, WITH_VECTOR.has(path) ? CHANGES_LINE_MAX_BYTES : SMALL_BODY_MAX_BYTES);
-  if (isSupported(String(req.headers[HEADER.version]))) return parseRequest(json);
+  if (isSupported(String(req.headers[HEADER.version]))) return json;
   throw new CaskError(
     "DONT_KNOW",
     `this node shares metadata only with members that run cask ${OLDEST_SUPPORTED_VERSION} or later`,

@@ -30,8 +30,11 @@ import { announcementOf, type EpochFile, type EpochState, epochIn, type Pledge, 
 import { HomeCheck } from "./home-check.ts";
 import { HomeMap, presentPlan } from "./home-map.ts";
 
-/** The next epoch waits this long after a change of the members, because changes come in groups. */
-const AFTER_CHANGE_MS = 300;
+/**
+ * After a change of the members, the next epoch waits this long for each member. Changes come in groups, and an epoch
+ * makes every node gossip twice.
+ */
+const AFTER_CHANGE_MS = 40;
 
 /** It waits this long after a blob was left astray. Otherwise a nearly full cluster would gossip without a pause. */
 const AFTER_STRAY_MS = 30_000;
@@ -180,10 +183,14 @@ export class Epochs {
   }
 
   private isNextEpochDue(): boolean {
+    const { cluster, clock } = this.options;
+    const { epoch, stage } = this.state;
     if (this.spoiledUntilMs === null) return false;
-    // Others may be trusting a checked epoch, and learn in this way that they should stop.
-    if (this.state.stage !== "entered") return true;
-    return this.presentHomes() !== null && this.isEverybodyUp && this.options.clock.nowMs() >= this.spoiledUntilMs;
+    // A member that knows no epochs may leave blobs astray. That must be remembered even after it has gone.
+    if (this.presentHomes() === null) return stage !== "entered";
+    // Otherwise nodes would begin epochs faster than gossip can spread them.
+    const hasSpread = cluster.members().every(({ nodeInfo }) => epochIn(nodeInfo.epoch) >= epoch);
+    return hasSpread && this.isEverybodyUp && clock.nowMs() >= this.spoiledUntilMs;
   }
 
   private enter(epoch: number): void {
@@ -194,7 +201,7 @@ export class Epochs {
     this.running = null;
     this.spoiledUntilMs = null;
     // A node that has lost its file may have been in this epoch before, and left a blob astray.
-    if (before === 0) this.spoil(AFTER_CHANGE_MS);
+    if (before === 0) this.spoil(AFTER_CHANGE_MS * this.options.cluster.view().nodes.length);
     this.change({ epoch, stage: "entered" });
     this.options.onDue();
   }
@@ -253,7 +260,7 @@ export class Epochs {
     const homes = plan && new HomeMap(plan, placements);
     const hasChanged = this.present !== undefined && this.present.homes?.id !== homes?.id;
     this.present = { view, homes };
-    if (hasChanged) this.spoil(AFTER_CHANGE_MS);
+    if (hasChanged) this.spoil(AFTER_CHANGE_MS * view.nodes.length);
     return homes;
   }
 

@@ -5,7 +5,7 @@ import { SharedRun } from "../../../core/async/shared-run.ts";
 import { CaskError, messageOf } from "../../../core/errors.ts";
 import { lastSignOfLife, lenient } from "../../../dht/peer/lenient-clock.ts";
 import type { Messenger } from "../../../dht/peer/messages.ts";
-import { ANNOUNCE_CHANGES, FETCH_CHANGES } from "../protocol/messages.ts";
+import { ANNOUNCE_CHANGES } from "../protocol/messages.ts";
 import {
   type Announcement,
   type Answers,
@@ -186,7 +186,7 @@ export class Exchange {
       const bookmark = metastore.backlog.bookmarkFor(uuid);
       link.isFetching = true;
       try {
-        await peer.askInParts(FETCH_CHANGES, { ...request, wantsCurrent, bookmark }, (parts) => use(parts, onEnd));
+        await link.repeatedFetches.ask(peer, { ...request, wantsCurrent, bookmark }, (parts) => use(parts, onEnd));
       } finally {
         link.isFetching = false;
       }

@@ -1,5 +1,6 @@
 import type { Clock } from "../../../core/async/clock.ts";
 import type { SharedRun } from "../../../core/async/shared-run.ts";
+import { RepeatedFetches } from "../protocol/repeated-fetches.ts";
 import type { Answers, ChangesRequest, Confirmation, Header, Vector } from "../protocol/replication-protocol.ts";
 
 /** How long after a fetch a node may read its metadata without asking that peer again. 0 disables leases. */
@@ -67,6 +68,7 @@ export class Link {
   readonly fetch: Requests["fetch"];
   readonly announce: Requests["announce"];
   readonly settle: Requests["settle"];
+  readonly repeatedFetches = new RepeatedFetches();
   /** Makes the next fetch ask the peer to run a read barrier first. */
   wantsCurrent: ChangesRequest["wantsCurrent"];
   /** The turn of the last answer that the peer gave after a read barrier. */

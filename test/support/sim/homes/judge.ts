@@ -47,7 +47,8 @@ export class Judge {
     if (this.site.members.some(({ settings }) => settings.isRelease011)) return;
     for (const { epoch, homes, uuid } of trusted.values()) {
       for (const blob of this.acknowledged) {
-        const home = cluster.hosts.filter((host) => homes.homeOf(blob.key).includes(host.uuid));
+        const uuids = homes.homeOf(blob.key);
+        const home = cluster.hosts.filter((host) => uuids.includes(host.uuid));
         const witnesses = home.filter((host) => host.retired || isGood(host.disk, blob) || this.hasLeft(host, epoch));
         if (witnesses.length >= 2) continue;
         cluster.oracle.breach(`${uuid} trusts epoch ${epoch}, in which ${blob.key} has ${witnesses.length} witnesses`);
