@@ -18,7 +18,6 @@ import { Ring } from "../../src/dht/placement/ring.ts";
 import { Reconcile } from "../../src/dht/repair/reconcile.ts";
 import { RepairQueue } from "../../src/dht/repair/repair-queue.ts";
 import { KeyTable } from "../../src/dht/storage/key-table.ts";
-import { NO_EPOCHS } from "../support/fakes/no-epochs.ts";
 import { IDLE, unwired } from "../support/fakes/unwired.ts";
 
 /** The approximate size of the headers of a request and its response. */
@@ -34,7 +33,6 @@ for (let i = 0; i < KEYS; i++) {
 const wire = { bytes: 0, requests: 0 };
 const queue = new RepairQueue(unwired().repairQueue);
 const reconcile = new Reconcile({
-  epochs: NO_EPOCHS,
   ...IDLE.reconcile,
   view: () => view,
   own: listed(one, false),

@@ -25,6 +25,8 @@ const { values } = parseArgs({
 });
 
 const BLOB_BYTES = 4_096;
+
+/** No more than one for each node that gets requests, because it would batch theirs. */
 const CLIENTS_COUNT = 2;
 
 /** The requests grow with the nodes, so that each node has run its code equally often at every size. */
@@ -84,13 +86,14 @@ function costsOf(what: string, usage: Usage, count: number, idle?: Usage): Costs
 async function measureRequests(): Promise<Map<string, Usage>> {
   const { urls } = cluster;
   const count = REQUESTS_PER_NODE * urls.length;
-  const entryOf = (i: number) => urls.at(-1 - (i % Math.ceil(urls.length / NODES_PER_ENTRY)));
+  const entriesCount = Math.ceil(urls.length / NODES_PER_ENTRY);
+  const entryOf = (i: number) => urls.at(-1 - (i % entriesCount));
   const keys: string[] = [];
   const missing = (i: number) => `${entryOf(i)}/file/sha1:${randomBytes(20).toString("hex")}/`;
   const kinds: Record<string, (i: number) => Promise<unknown>> = {
     async upload(i) {
       // Through other nodes than the downloads, which would find the blob in the cache.
-      const url = urls[2 + (i % Math.ceil(urls.length / NODES_PER_ENTRY))];
+      const url = urls[2 + (i % entriesCount)];
       keys[i] = JSON.parse(await send(`${url}/`, 200, { method: "POST", body: randomBytes(BLOB_BYTES) })).key;
     },
     download: (i) => send(`${entryOf(i)}/file/${keys[i]}/`, 200),
@@ -102,7 +105,7 @@ async function measureRequests(): Promise<Map<string, Usage>> {
     const run = (first: number, length: number) =>
       forEachOf(
         Array.from({ length }, (_, i) => first + i),
-        CLIENTS_COUNT,
+        Math.min(CLIENTS_COUNT, entriesCount),
         async (i) => void (await one(i)),
       );
     await run(count, count / 2); // opens the connections

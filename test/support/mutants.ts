@@ -4,6 +4,7 @@ import { CAPACITY_MUTANTS } from "./sim/capacity/mutants.ts";
 import { CLEAN_UP_MUTANTS } from "./sim/clean-up/mutants.ts";
 import { EVENT_MUTANTS } from "./sim/events/mutants.ts";
 import { HEALTH_MUTANTS } from "./sim/health/mutants.ts";
+import { HOME_MUTANTS } from "./sim/homes/mutants.ts";
 import { LAGGING_MUTANTS } from "./sim/lagging/mutants.ts";
 import { PAST_MUTANTS } from "./sim/past/mutants.ts";
 import { PROTOCOL_MUTANTS } from "./sim/protocol/mutants.ts";
@@ -36,6 +37,7 @@ export interface Mutant {
     | "backup"
     | "backup-recovery"
     | "health"
+    | "homes"
     | "lagging"
     | "races";
   /** Further command-line options for the hunter. */
@@ -531,6 +533,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EVENT_MUTANTS,
   ...CAPACITY_MUTANTS,
   ...CLEAN_UP_MUTANTS,
+  ...HOME_MUTANTS,
   ...BACKUP_MUTANTS,
   ...HEALTH_MUTANTS,
   ...LAGGING_MUTANTS,

@@ -1,7 +1,7 @@
 /** The gauges that are the same on all nodes, and take a request to each of them. */
 
 import * as v from "valibot";
-import { withTimeout } from "../../core/async/deadlines.ts";
+import { untilAny, withTimeout } from "../../core/async/deadlines.ts";
 import { reused } from "../../core/async/reused.ts";
 import { CaskError } from "../../core/errors.ts";
 import { mapOf, type Parsed } from "../../core/json.ts";
@@ -25,6 +25,9 @@ const SPACE_MAX_AGE_MS = 60_000;
 
 /** After the reporter has failed, a node measures for itself for this time, so that its scrapes don't wait twice. */
 const ALONE_MS = 60_000;
+
+/** After this time, another node gets the previous figures. A silent node delays a survey by a second. */
+const REPORT_WAIT_MS = 1_200;
 
 const bytes = v.nullish(v.number());
 
@@ -53,6 +56,7 @@ export class ClusterFigures {
   private readonly measured: () => Promise<Figures | null>;
   private readonly spaceOf;
   private asking: Promise<Figures | null> | undefined;
+  private last: Figures | null = null;
   private aloneUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: StatusContext) {
@@ -74,9 +78,13 @@ export class ClusterFigures {
     return this.asking ?? this.measured();
   }
 
-  /** Answers another node. */
+  /** Answers another node. A slow measurement must not make all of them measure for themselves. */
   async report(): Promise<Figures> {
-    const figures = await this.measured();
+    const measuring = this.measured().then((measured) => {
+      this.last = measured;
+    });
+    await untilAny(this.context.clock, REPORT_WAIT_MS, [measuring], () => false);
+    const figures = this.last;
     if (figures?.space) return figures;
     throw new CaskError("DONT_KNOW", "this node can't measure the cluster");
   }

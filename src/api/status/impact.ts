@@ -6,6 +6,7 @@
  * answered.
  */
 
+import { SMALL_CLUSTER_MAX_COUNT } from "../../core/limits.ts";
 import { meetsQuorum, writeQuorumOf } from "../../dht/placement/write-quorum.ts";
 import {
   allowsDisjointQuorums,
@@ -119,7 +120,7 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
   if (left.length > 0 && left.every(({ isClosed }) => isClosed)) return { ...NO_SERVICE, blobs, mayLoseData };
   return {
     uploads,
-    uploadsByHash: writers.length >= cluster.writeQuorum,
+    uploadsByHash: writers.length >= cluster.writeQuorum && !mayLoseHome(staying, left),
     lists,
     conditionalWrites,
     downloads: (lists || servesStale) && blobs !== "lost",
@@ -128,6 +129,12 @@ export function impactOf(cluster: ClusterState, without: readonly string[] = [])
     mayLoseData,
     isHarmless: conditionalWrites && !mayLoseData && !cluster.areVotersChanging,
   };
+}
+
+/** Whether so many nodes are missing that they may be all but one of some blob's home. */
+function mayLoseHome(staying: readonly NodeState[], left: readonly NodeState[]): boolean {
+  const missingCount = staying.filter((node) => !left.includes(node)).length;
+  return staying.length > SMALL_CLUSTER_MAX_COUNT && missingCount >= SMALL_CLUSTER_MAX_COUNT - 1;
 }
 
 /**

@@ -161,8 +161,10 @@ class Copying {
           this.wake = resolve;
         });
       }
-      if (this.hasSucceeded && !this.services.epochs.noteHolders(upload.key, this.holders)) {
-        this.isAstray = !(await this.services.witnesses.find(upload.key, this.holders, this.quorum.replicaCount));
+      // A blob that can be made again is promised no certain 404, and often has a single replica at this point.
+      const mustBeFound = this.hasSucceeded && this.options.quorum === undefined;
+      if (mustBeFound && !this.services.epochs.noteHolders(upload.key, this.holders)) {
+        this.isAstray = !(await this.services.witnesses.find(upload.key, this.holders));
       }
     } finally {
       this.cancelHedge();

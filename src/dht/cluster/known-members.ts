@@ -18,6 +18,8 @@ export interface KnownCluster {
    * removed, so only keys that open everything on purpose clear this.
    */
   readonly needsKeys?: boolean;
+  /** Release 0.11 drops this when it starts, which shows that `epoch.json` may have missed uploads. */
+  readonly keepsEpochs?: boolean;
   readonly removals?: RemovalRecords | undefined;
   /** The base URL of the node that saved these members. Empty: some other address than the present one. */
   readonly ownUrl?: string | undefined;
@@ -48,7 +50,7 @@ export class KnownMembers {
   }
 
   async save(known: KnownCluster): Promise<void> {
-    const { members, forgotten, leastReplicas, haveData, needsKeys, removals, ownUrl, movedMs } = known;
+    const { members, forgotten, leastReplicas, haveData, needsKeys, keepsEpochs, removals, ownUrl, movedMs } = known;
     const sorted = [...members].sort((a, b) => (a.uuid < b.uuid ? -1 : 1));
     const content: KnownCluster = {
       members: sorted,
@@ -56,6 +58,7 @@ export class KnownMembers {
       leastReplicas,
       ...(haveData && { haveData }),
       ...(needsKeys && { needsKeys }),
+      ...(keepsEpochs && { keepsEpochs }),
       removals,
       ownUrl,
       movedMs,
@@ -76,7 +79,7 @@ export class KnownMembers {
 /** Throws for anything unexpected. */
 function parseKnown(value: object): KnownCluster {
   const { members, forgotten = [], leastReplicas = null, haveData, needsKeys } = fieldsOf(value);
-  const { removals, ownUrl, movedMs } = fieldsOf(value);
+  const { keepsEpochs, removals, ownUrl, movedMs } = fieldsOf(value);
   if (!Array.isArray(members) || !Array.isArray(forgotten)) throw new Error("expected lists of members");
   if (leastReplicas !== null && !Number.isSafeInteger(leastReplicas)) throw new Error("expected a number of replicas");
   return {
@@ -85,6 +88,7 @@ function parseKnown(value: object): KnownCluster {
     leastReplicas: leastReplicas as number | null,
     ...(haveData === true && { haveData }),
     ...(needsKeys === true && { needsKeys }),
+    ...(keepsEpochs === true && { keepsEpochs }),
     ...(v.is(REMOVAL_RECORDS, removals) && { removals }),
     ...(typeof ownUrl === "string" && { ownUrl }),
     ...(typeof movedMs === "number" && { movedMs }),

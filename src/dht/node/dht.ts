@@ -88,8 +88,9 @@ function buildMemberWorkers(building: Building, { coordinator, epochs, departure
   const { CASK_CLUSTER_SECRET: secret, CASK_HEARTBEAT_INTERVAL: intervalMs } = building.config;
   const worker = workerMaker(building);
   const place = async (signal: AbortSignal) => {
+    const next = await epochs.step();
     await coordinator.step(signal);
-    return epochs.step();
+    return next;
   };
   const placementWorker = secret === undefined ? null : worker("placement", intervalMs, place);
   const workers = placementWorker ? [placementWorker] : [];

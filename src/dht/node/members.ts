@@ -49,7 +49,7 @@ export async function buildMembers(dependencies: Building, input: MembersInput) 
       config.CASK_PLACEMENT === "table",
       machine.fileSystem,
     );
-    const epochFile = await EpochFile.load(config.CASK_STATE_DIR, machine.fileSystem);
+    const epochFile = await EpochFile.load(config.CASK_STATE_DIR, known.keepsEpochs === true, machine.fileSystem);
     const ofCluster = { nodeSecret, keyDigests, port, placements, epochFile };
     const cluster = buildCluster(dependencies, { ...input, known }, ofCluster);
     const epochs = new Epochs({ ...dependencies.wiring.epochs, cluster, placements, file: epochFile, clock, log });
@@ -181,7 +181,13 @@ function buildCluster(
     makePeer: (info) => dependencies.machine.makePeer(info, { ...dependencies, nodeSecret }),
     known,
     isNew: identity.isNew,
-    save: (changed) => knownMembers.save({ ...changed, ownUrl: config.CASK_BASE_URL, movedMs: known.movedMs }),
+    save: (changed) =>
+      knownMembers.save({
+        ...changed,
+        keepsEpochs: epochFile.saved.epoch > 0,
+        ownUrl: config.CASK_BASE_URL,
+        movedMs: known.movedMs,
+      }),
     onChange: (change) => counters.memberChanged(change),
     clock,
     log,

@@ -36,7 +36,7 @@ export interface AntiEntropyOptions extends Services, Pick<DrainOptions, "pendin
   readonly compact?: ((signal: AbortSignal) => Promise<Compacted>) | undefined;
   readonly identity: Pick<Identity, "incomplete" | "drainingSinceMs" | "markComplete" | "markDraining" | "markDrained">;
   readonly cluster: Pick<Cluster, "view" | "noteFullyReplicated" | "noteSpread">;
-  readonly epochs: Pick<Epochs, "check" | "noteHolders" | "leavePledged">;
+  readonly epochs: Pick<Epochs, "check" | "noteHolders" | "noteTrim">;
   readonly settings: RepairSettings;
   readonly rates: BackgroundRates;
   readonly scrubPlace: { load(): Promise<ScrubCheckpoint | null>; save(place: ScrubCheckpoint): Promise<void> };

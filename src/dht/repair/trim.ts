@@ -17,7 +17,7 @@ export const TRIM_QUEUE_MAX_COUNT = 50_000;
 export interface TrimOptions extends Services {
   readonly view: () => ClusterView;
   readonly localPeer: Pick<LocalPeer, "beginTrim" | "cancelTrim" | "finishTrim" | "resolveTrims" | "has" | "store">;
-  readonly epochs: Pick<Epochs, "noteHolders" | "leavePledged">;
+  readonly epochs: Pick<Epochs, "noteHolders" | "noteTrim">;
   readonly graceMs: number;
   /** Logs what would be deleted, and deletes nothing. */
   readonly dryRun: boolean;
@@ -213,7 +213,7 @@ export class Trim {
       this.waiting.delete(key);
       return;
     }
-    if (!epochs.noteHolders(key, holders)) await epochs.leavePledged();
+    await epochs.noteTrim(key, holders);
     // Again afterwards, because other nodes may have counted this replica for an epoch that began meanwhile.
     const gone = await localPeer
       .finishTrim(key, nonce, stat.generation)

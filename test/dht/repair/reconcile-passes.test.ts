@@ -132,3 +132,44 @@ test("offers over-replicated keys again in every 32nd pass, and when the ring ch
   }
   expect(passes).toEqual([1, 32, 40]);
 });
+
+describe("in a large cluster", () => {
+  async function setUpLarge() {
+    const parts = setUp();
+    const others = [..."bcdefg"].map((uuid) => ({ ...parts.other, uuid }));
+    const segments = [{ from: hex(0), to: hex(1), order: [..."abcdefg"] }];
+    const changeView = () => {
+      parts.state.view = viewOf({ peers: stub<Peer[]>([parts.own, ...others]), segments });
+    };
+    changeView();
+    await parts.step();
+    const passesIn = async (stepsCount: number) => {
+      const before = parts.reconcile.status().passes;
+      for (let i = 0; i < stepsCount; i++) await parts.step();
+      return parts.reconcile.status().passes - before;
+    };
+    return { ...parts, changeView, passesIn };
+  }
+
+  test("an idle node makes one pass in ten", async () => {
+    expect(await (await setUpLarge()).passesIn(30)).toBe(3);
+  });
+
+  test("a request, a new view and a new blob each bring a pass", async () => {
+    const { reconcile, changeView, own, theirs, passesIn } = await setUpLarge();
+    reconcile.request();
+    expect(await passesIn(2)).toBe(1);
+    changeView();
+    expect(await passesIn(2)).toBe(1);
+    theirs.sum = "b";
+    own.digests.mockImplementation(async (ranges) => ranges.map(() => ({ ...theirs })));
+    expect(await passesIn(2)).toBe(1);
+  });
+
+  test("no pass is left out while a peer does not answer", async () => {
+    const { reconcile, other, passesIn } = await setUpLarge();
+    other.digests.mockRejectedValue(new Error("down"));
+    reconcile.request();
+    expect(await passesIn(5)).toBe(5);
+  });
+});

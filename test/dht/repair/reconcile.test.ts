@@ -12,7 +12,6 @@ import { RepairQueue } from "../../../src/dht/repair/repair-queue.ts";
 import { HELP_AFTER_MS, isSender } from "../../../src/dht/repair/senders.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
-import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { IDLE, unwired } from "../../support/fakes/unwired.ts";
 import { type ViewOptions, viewOf } from "../../support/fakes/views.ts";
@@ -54,7 +53,6 @@ function setUp(options: Partial<ViewOptions> & { order?: string[]; count?: numbe
   const hooks = { isRebuilding: jest.fn(() => false), onCaughtUp: jest.fn() };
   const refusals = new Refusals(clock);
   const reconcile = new Reconcile({
-    epochs: NO_EPOCHS,
     ...IDLE.reconcile,
     refusals,
     view: () => state.view,

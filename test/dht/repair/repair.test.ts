@@ -42,8 +42,8 @@ class CountingPeer extends FakePeer {
   }
 }
 
-function setUp(options: Partial<ViewOptions> & { bytesPerSecond?: number } = {}) {
-  const { bytesPerSecond = 1e12, ...view } = options;
+function setUp(options: Partial<ViewOptions> & { bytesPerSecond?: number; mayBeHere?: boolean } = {}) {
+  const { bytesPerSecond = 1e12, mayBeHere = true, ...view } = options;
   const peers = ["self", "b", "c", "d"].map((name) => new CountingPeer(name)) as [
     CountingPeer,
     CountingPeer,
@@ -53,7 +53,7 @@ function setUp(options: Partial<ViewOptions> & { bytesPerSecond?: number } = {})
   const clock = new ManualClock();
   const surplus: Key[] = [];
   const repair = new Repair({
-    mayBeHere: () => true,
+    mayBeHere: () => mayBeHere,
     ...IDLE.repair,
     view: () => viewOf({ peers, replication: 3, ...view }),
     rate: new RateLimit(bytesPerSecond, clock),
@@ -273,4 +273,15 @@ test("does not fetch a blob that this node has garbage-collected", async () => {
   peers[0].deletions.set(KEY, "collected");
   expect(await one()).toMatchObject({ result: "whole" });
   expect(peers.map(({ gets }) => gets)).toEqual([0, 0, 0, 0]);
+});
+
+test.each([
+  [false, [true, false, false, false]],
+  [true, [true, true, true, true]],
+])("a node that is no owner asks those between only if it may have a replica: %s", async (mayBeHere, expected) => {
+  const { peers, one, hold } = setUp({ self: "d", replication: 1, mayBeHere });
+  hold(KEY, SMALL, peers[0]);
+  const spies = peers.map((peer) => jest.spyOn(peer, "has"));
+  expect(await one()).toMatchObject({ result: "whole" });
+  expect(spies.map(({ mock }) => mock.calls.length > 0)).toEqual(expected);
 });

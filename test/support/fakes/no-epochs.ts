@@ -6,7 +6,7 @@ export const NO_EPOCHS = {
   pledged: null,
   check: null,
   noteHolders: () => true,
-  leavePledged: async () => undefined,
+  noteTrim: async () => undefined,
   hear: async () => undefined,
   pledgeFor: () => undefined,
 };

@@ -43,6 +43,7 @@ export const IDLE = {
   handover: { beginErasure: () => undefined, pushMetadata: async () => true },
   repair: { refusals: NO_REFUSALS },
   reconcile: {
+    epochs: NO_EPOCHS,
     refusals: NO_REFUSALS,
     deletionOf: () => null,
     fetchBans: async () => undefined,

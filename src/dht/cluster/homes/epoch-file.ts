@@ -39,6 +39,14 @@ export function epochIn(announcement: string | undefined): number {
   return Number(/^\d{1,15}/.exec(announcement ?? "")?.[0] ?? 0);
 }
 
+function parseSaved(json: object): EpochState {
+  try {
+    return parseState(json);
+  } catch (error) {
+    throw new CaskError("BAD_ROOT", "epoch.json is invalid: move it away, and this node asks the others", error);
+  }
+}
+
 /** `epoch.json`. A node announces only what it has saved here. */
 export class EpochFile {
   saved: EpochState;
@@ -52,14 +60,19 @@ export class EpochFile {
     this.announced = announcementOf(saved.epoch, undefined, false);
   }
 
-  static async load(stateFolder: string, files?: FileSystem): Promise<EpochFile> {
+  /** `isCurrent`: see `KnownCluster.keepsEpochs`. */
+  static async load(stateFolder: string, isCurrent: boolean, files?: FileSystem): Promise<EpochFile> {
     const file = new StateFile(stateFolder, "epoch.json", files);
     const json = await file.read(parseState);
-    try {
-      return new EpochFile(file, json ? parseState(json) : { epoch: 0, stage: "entered", pledge: null });
-    } catch (error) {
-      throw new CaskError("BAD_ROOT", "epoch.json is invalid: move it away, and this node asks the others", error);
-    }
+    const saved: EpochState = json ? parseSaved(json) : { epoch: 0, stage: "entered", pledge: null };
+    const loaded = new EpochFile(file, saved);
+    if (isCurrent || saved.stage === "entered") return loaded;
+    // Another release may have left blobs astray. The others learn of that when this node announces the next epoch.
+    const next = { ...saved, epoch: saved.epoch + 1, stage: "entered" } as const;
+    await loaded.save(next, announcementOf(next.epoch, undefined, false)).catch(() => {
+      loaded.saved = { ...saved, stage: "entered" }; // a node on a full disk must still start
+    });
+    return loaded;
   }
 
   async save(state: EpochState, announcement: string): Promise<void> {

@@ -71,6 +71,7 @@ export class Epochs {
   /** Set if the present epoch must not be checked or trusted: when this node may begin the next one. */
   private spoiledUntilMs: number | null = null;
   private running: HomeCheck | null = null;
+  private hasToldOfOutsider = false;
   private present: { readonly view: ClusterView; readonly homes: HomeMap | null } | undefined;
   /** The epochs that members have told in handshakes, which gossip may not have reported yet. */
   private readonly told = new Map<string, number>();
@@ -89,9 +90,12 @@ export class Epochs {
     }
   }
 
-  /** What an answer about a replica must name. It must be read after the lookup. */
+  /**
+   * What an answer about a replica must name. It must be read after the lookup. Until this node has checked its epoch,
+   * that is 0: if it has lost its file, it may have been a witness against that epoch before.
+   */
   get epoch(): number {
-    return this.state.epoch;
+    return this.state.stage === "entered" ? 0 : this.state.epoch;
   }
 
   /** What a search may rely on, or null. It must be read before the first lookup. */
@@ -116,8 +120,8 @@ export class Epochs {
   }
 
   /**
-   * Must be called before an upload is acknowledged, and before a replica is trimmed, with the nodes that then hold the
-   * blob. Returns whether they keep the pledge. If not, others must become witnesses first.
+   * Must be called before an upload is acknowledged, with the nodes that hold it. Returns whether they keep the pledge.
+   * If not, others must become witnesses first.
    */
   noteHolders(key: Key, holders: readonly { readonly uuid: string }[]): boolean {
     const isAstray = this.homes !== null && !this.homes.isAtHome(key, holders);
@@ -127,6 +131,12 @@ export class Epochs {
     }
     if (this.pledgedHomes === this.homes) return !isAstray;
     return this.pledgedHomes?.isAtHome(key, holders) ?? true;
+  }
+
+  /** Must resolve before this node trims its replica, which these nodes keep. */
+  async noteTrim(key: Key, keepers: readonly { readonly uuid: string }[]): Promise<void> {
+    if (this.noteHolders(key, keepers)) return;
+    if (this.pledgedHomes?.homeOf(key).includes(this.options.cluster.uuid)) await this.leavePledged();
   }
 
   /** Makes this node a witness for all blobs. Rejects if that is not saved in time. */
@@ -208,7 +218,7 @@ export class Epochs {
 
   private advance(): void {
     const { epoch, stage, pledge } = this.state;
-    if (pledge?.plan.nodes.every(({ uuid }) => this.hasLeft(uuid, pledge.epoch))) {
+    if (pledge && this.isVoid(pledge)) {
       this.pledgedHomes = null;
       this.change({ pledge: null });
     }
@@ -229,6 +239,13 @@ export class Epochs {
       this.running = new HomeCheck(homes, () => this.options.onDue());
       this.options.onCheck();
     }
+  }
+
+  /** Whether nobody can rely on a pledge any more, or it is for a cluster that this node has no longer. */
+  private isVoid({ epoch, plan }: Pledge): boolean {
+    const { cluster } = this.options;
+    if (plan.nodes.every(({ uuid }) => this.hasLeft(uuid, epoch))) return true;
+    return this.state.stage === "entered" && cluster.joined && !plan.nodes.some(({ uuid }) => cluster.member(uuid));
   }
 
   private haveAllAnnounced(...accepted: string[]): boolean {
@@ -252,13 +269,18 @@ export class Epochs {
 
   /** The homes that the members would have now. Null if they are few, or one of them knows no epochs. */
   private presentHomes(): HomeMap | null {
-    const { cluster, placements } = this.options;
+    const { cluster, placements, log } = this.options;
     const view = cluster.view();
     if (this.present?.view === view) return this.present.homes;
-    const takeAllPart = cluster.members().every(({ isMet, nodeInfo }) => !isMet || nodeInfo.epoch !== undefined);
-    const plan = takeAllPart ? presentPlan(cluster, placements.table) : null;
-    const homes = plan && new HomeMap(plan, placements);
+    const plan = presentPlan(cluster, placements.table);
+    const outsider = cluster.members().find(({ isMet, nodeInfo }) => isMet && nodeInfo.epoch === undefined);
+    const homes = plan && !outsider ? new HomeMap(plan, placements) : null;
     const hasChanged = this.present !== undefined && this.present.homes?.id !== homes?.id;
+    if (plan && outsider && !this.hasToldOfOutsider) {
+      this.hasToldOfOutsider = true;
+      const why = "runs an earlier release, or its CASK_BASE_URL, CASK_UUID and CASK_ZONE leave no room in gossip";
+      log.info({}, `all nodes are asked for a missing blob, because ${outsider.nodeInfo.base_url} ${why}`);
+    }
     this.present = { view, homes };
     if (hasChanged) this.spoil(AFTER_CHANGE_MS * view.nodes.length);
     return homes;

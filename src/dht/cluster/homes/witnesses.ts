@@ -26,14 +26,14 @@ export class Witnesses {
   }
 
   /** Resolves with whether every search would find the blob on these holders. Never rejects. */
-  async find(key: Key, holders: readonly ViewNode[], replicaCount: number): Promise<boolean> {
+  async find(key: Key, holders: readonly ViewNode[]): Promise<boolean> {
     const { epochs, view, clock } = this.options;
     const { pledged } = epochs;
     if (!pledged) return true;
     const home = pledged.homes.homeOf(key);
     const isWitness = (uuid: string) =>
       holders.some((node) => node.uuid === uuid) || epochs.hasLeft(uuid, pledged.epoch);
-    const areEnough = () => home.filter(isWitness).length >= Math.min(pledged.homes.plan.leastCount, replicaCount);
+    const areEnough = () => home.filter(isWitness).length >= pledged.homes.plan.leastCount;
     if (areEnough()) return true;
     try {
       await epochs.leavePledged();

@@ -79,7 +79,7 @@ export class Judge {
   }
 
   private noteEpoch(host: Host, run: NodeRun): void {
-    this.epochs.set(host, run.parts.members.epochFile.saved.epoch);
+    this.epochs.set(host, Math.max(this.epochs.get(host) ?? 0, run.parts.members.epochFile.saved.epoch));
   }
 
   private hasLeft(host: Host, epoch: number): boolean {

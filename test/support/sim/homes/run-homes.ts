@@ -25,6 +25,7 @@ const SCENES = [
   "full disks",
   "outage",
   "rollback",
+  "rollback of all",
 ] as const;
 
 export const EVENTS = [
@@ -103,6 +104,17 @@ class History {
     await this.clients(10_000, [host]);
     site.restart(host, { isRelease011: false }, "upgrade");
     await this.clients(10_000);
+    this.makeRoom(full);
+  }
+
+  async "rollback of all"(): Promise<void> {
+    const { site, cluster } = this;
+    for (const host of site.members) site.restart(host, { isRelease011: true }, "rollback");
+    const full = this.fill();
+    await this.clients(12_000);
+    for (const host of site.members) site.restart(host, { isRelease011: false }, "upgrade");
+    await cluster.pass(1_000);
+    await this.clients(8_000);
     this.makeRoom(full);
   }
 
