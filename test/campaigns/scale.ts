@@ -7,7 +7,7 @@ import { parseArgs } from "node:util";
 import { Agent, request } from "undici";
 import { forEachOf } from "../../src/core/async/concurrently.ts";
 import { IDLE_PASSES_COUNT } from "../../src/dht/repair/idle-passes.ts";
-import { compareAll, growTo, switchWorker } from "../support/scale/growth.ts";
+import { compareAt, growTo } from "../support/scale/growth.ts";
 import { MeteredCluster, type Usage } from "../support/scale/metered-cluster.ts";
 
 /**
@@ -125,11 +125,9 @@ async function scrapeAll(): Promise<void> {
 
 async function measure(count: number): Promise<Record<string, Costs>> {
   await growTo(cluster, count, (what) => console.log(`${process.uptime().toFixed(0)} s: ${what}`));
-  await switchWorker(cluster, "reconcile", "pause"); // comparisons are measured apart
   await sleep(REST_MS);
   const usages = await measureRequests();
-  const comparisons = await cluster.during(() => compareAll(cluster));
-  await switchWorker(cluster, "reconcile", "pause");
+  const comparisons = await cluster.during(() => compareAt(cluster, cluster.urls));
   await scrapeAll();
   const scrapes = await cluster.during(() => scrapeAll().then(scrapeAll));
   await sleep(REST_MS);

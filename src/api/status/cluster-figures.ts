@@ -7,7 +7,8 @@ import { CaskError } from "../../core/errors.ts";
 import { mapOf, type Parsed } from "../../core/json.ts";
 import { FIRST_KEY } from "../../core/key-range.ts";
 import { PEER_ASK_TIMEOUT_MS, SMALL_CLUSTER_MAX_COUNT } from "../../core/limits.ts";
-import type { Message, Messenger } from "../../dht/peer/messages.ts";
+import type { ViewNode } from "../../dht/cluster/cluster-view.ts";
+import type { Message } from "../../dht/peer/messages.ts";
 import { PATH } from "../../dht/peer/protocol.ts";
 import { BLOB_TOTALS } from "../../dht/peer/sample-protocol.ts";
 import type { StatusContext } from "../serving/context.ts";
@@ -23,8 +24,11 @@ export const HEALTH_MAX_AGE_MS = 5_000;
 /** The space also takes queries of the metadata. */
 const SPACE_MAX_AGE_MS = 60_000;
 
-/** After the reporter has failed, a node measures for itself for this time, so that its scrapes don't wait twice. */
-const ALONE_MS = 60_000;
+/** Only so many nodes ever measure a large cluster: if all did when the first is overloaded, so would they be. */
+const REPORTERS_COUNT = 3;
+
+/** After a reporter has failed, the next one is asked for this time. */
+const PASSED_OVER_MS = 60_000;
 
 /** After this time, another node gets the previous figures. A silent node delays a survey by a second. */
 const REPORT_WAIT_MS = 1_200;
@@ -39,7 +43,6 @@ const FIGURES = v.object({
   blobs: v.nullable(BLOB_TOTALS),
 });
 
-/** A node of 0.11 answers with its overview, which is refused here. */
 export const FIGURES_MESSAGE: Message<{ readonly figures: boolean }, Figures> = {
   path: PATH.overview,
   parseRequest: (json) => ({ figures: json["figures"] === true }),
@@ -49,7 +52,7 @@ export const FIGURES_MESSAGE: Message<{ readonly figures: boolean }, Figures> = 
 
 /**
  * If each node of a large cluster measured for itself, a round of scrapes would grow with the square of the nodes. So
- * one node is the reporter, and the others ask it.
+ * one node is the reporter, and the others ask it. If it fails, that scrape lacks these gauges.
  */
 export class ClusterFigures {
   private readonly context: StatusContext;
@@ -57,7 +60,8 @@ export class ClusterFigures {
   private readonly spaceOf;
   private asking: Promise<Figures | null> | undefined;
   private last: Figures | null = null;
-  private aloneUntilMs = Number.NEGATIVE_INFINITY;
+  /** When each reporter last failed, by UUID. */
+  private readonly failedMs = new Map<string, number>();
 
   constructor(context: StatusContext) {
     this.context = context;
@@ -78,33 +82,41 @@ export class ClusterFigures {
     return this.asking ?? this.measured();
   }
 
-  /** Answers another node. A slow measurement must not make all of them measure for themselves. */
+  /** Answers another node. While a measurement takes long, that gets the previous one. */
   async report(): Promise<Figures> {
+    const { replicator, clock } = this.context;
+    if (!replicator.provides("completeCopy")) throw new CaskError("DONT_KNOW", "this node is fetching the metadata");
     const measuring = this.measured().then((measured) => {
       this.last = measured;
     });
-    await untilAny(this.context.clock, REPORT_WAIT_MS, [measuring], () => false);
-    const figures = this.last;
-    if (figures?.space) return figures;
-    throw new CaskError("DONT_KNOW", "this node can't measure the cluster");
+    await untilAny(clock, REPORT_WAIT_MS, [measuring], () => false);
+    return this.last ?? { notices: {}, space: null, blobs: null };
   }
 
-  private reporter(): Messenger | undefined {
+  /** Returns nothing if this node must measure. */
+  private reporter(): ViewNode | undefined {
     const { cluster, clock } = this.context;
     const view = cluster.view();
-    if (view.nodes.length <= SMALL_CLUSTER_MAX_COUNT || clock.nowMs() < this.aloneUntilMs) return undefined;
-    return view.order(FIRST_KEY).find(({ suspect, peer }) => !suspect && !peer.isGo)?.peer.member;
+    if (view.nodes.length <= SMALL_CLUSTER_MAX_COUNT) return undefined;
+    // Nodes that know no epochs make no reports either.
+    const isAble = ({ uuid }: ViewNode) => uuid === view.self || cluster.member(uuid)?.nodeInfo.epoch !== undefined;
+    const reporters = view.order(FIRST_KEY).filter(isAble).slice(0, REPORTERS_COUNT);
+    const sinceMs = clock.nowMs() - PASSED_OVER_MS;
+    const failedMsOf = ({ uuid }: ViewNode) => Math.max(this.failedMs.get(uuid) ?? sinceMs, sinceMs);
+    const [next] = reporters.sort((a, b) => failedMsOf(a) - failedMsOf(b));
+    return next === view.ownNode ? undefined : next;
   }
 
-  private async ask(reporter: Messenger): Promise<Figures | null> {
+  private async ask({ uuid, peer }: ViewNode): Promise<Figures | null> {
     const { clock, log } = this.context;
+    if (!peer.member) return null;
     const late = () => new CaskError("PEER_SLOW", `no figures within ${PEER_ASK_TIMEOUT_MS} ms`);
     try {
-      return await withTimeout(clock, PEER_ASK_TIMEOUT_MS, reporter.ask(FIGURES_MESSAGE, { figures: true }), late);
+      return await withTimeout(clock, PEER_ASK_TIMEOUT_MS, peer.member.ask(FIGURES_MESSAGE, { figures: true }), late);
     } catch (error) {
-      log.debug({ err: error }, "got no figures of the cluster from another node");
-      this.aloneUntilMs = clock.nowMs() + ALONE_MS;
-      return this.measured();
+      log.debug({ err: error }, `got no figures of the cluster from ${uuid}`);
+      this.failedMs.set(uuid, clock.nowMs());
+      return null;
     }
   }
 

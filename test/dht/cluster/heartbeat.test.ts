@@ -300,7 +300,7 @@ describe("a single meeting", () => {
     client.exchange.mockRejectedValue(new Error("refused"));
     expect(await heartbeat.receive(B, signal)).toEqual({ ...own, known_store: "old" });
     expect(client.exchange.mock.calls).toEqual([
-      ["http://b", own, signal],
+      ["http://b", { ...own, pledged: 0 }, signal],
       ["http://old", own, signal],
       ["http://b", { ...own, known_store: "old" }, signal],
       ["http://old", own, signal],

@@ -7,7 +7,7 @@ const GROUP_COUNT = 5;
 /** Time for a new epoch to spread. It is only checked in a comparison that begins afterwards. */
 const EPOCH_MS_PER_NODE = 300;
 
-const WAIT_MAX_MS = 600_000;
+const WAIT_MAX_MS = 1_800_000;
 
 /** The parts of `/status/` that show whether a node is at rest. */
 interface Status {
@@ -46,19 +46,20 @@ async function inGroups(urls: readonly string[], work: (url: string) => Promise<
   for (let i = 0; i < urls.length; i += GROUP_COUNT) await Promise.all(urls.slice(i, i + GROUP_COUNT).map(work));
 }
 
-/** Lets each node compare its blobs with the others once, and leaves the worker running. */
-export function compareAll(cluster: MeteredCluster): Promise<void> {
-  return inGroups(cluster.urls, async (url) => {
+/** Lets each of these nodes compare its blobs with the others once. If all did so at the same time, they would time out. */
+export function compareAt(cluster: MeteredCluster, urls: readonly string[]): Promise<void> {
+  return inGroups(urls, async (url) => {
     const before = (await statusAt(url)).repair.reconcile.passes;
     await switchWorker(cluster, "reconcile", "resume", [url]);
     const hasCompared = async () => (await statusAt(url)).repair.reconcile.passes > before;
     await until(`${url} has compared its blobs`, hasCompared);
+    await switchWorker(cluster, "reconcile", "pause", [url]);
   });
 }
 
 /**
  * After each join, all nodes compare their blobs and begin an epoch. With fifty nodes on a core, they would time out
- * before they are done. So these workers wait until all nodes have met.
+ * before they are done. So these workers wait until all nodes have met, and `reconcile` stays paused.
  */
 export async function growTo(cluster: MeteredCluster, count: number, say: (what: string) => void): Promise<void> {
   const pause = async (urls: string[]) => {
@@ -81,10 +82,11 @@ export async function growTo(cluster: MeteredCluster, count: number, say: (what:
   await inGroups(cluster.urls, settle);
   await switchWorker(cluster, "placement", "resume");
   await sleep(EPOCH_MS_PER_NODE * count);
-  await compareAll(cluster);
-  say("all have compared their blobs");
-  await inGroups(cluster.urls, (url) => {
-    const asksSix = async () => /^cask_search_nodes 6$/m.test(await (await fetch(`${url}/metrics`)).text());
-    return until(`a search at ${url} asks six nodes`, asksSix, 5_000);
+  const inStage = (stage: string) => cluster.urls.filter((url) => cluster.stageAt(url) === stage);
+  await until("all have checked their blobs", async () => {
+    await compareAt(cluster, inStage("entered"));
+    say(`${inStage("entered").length} nodes have yet to check their blobs`);
+    return inStage("entered").length === 0;
   });
+  await until("the epoch is confirmed", async () => inStage("confirmed").length === count);
 }

@@ -74,6 +74,12 @@ export class MeteredCluster {
     };
   }
 
+  /** Reads a node's stage in its epoch from its disk, because its metrics take requests to other nodes. */
+  stageAt(url: string): string {
+    const file = path.join(this.options.folder, `node${this.urls.indexOf(url)}`, "epoch.json");
+    return JSON.parse(readFileSync(file, "utf8")).stage;
+  }
+
   /** The mean of the memory that the nodes do not share. */
   memoryBytes(): number {
     const sizes = this.children.map(({ pid }) => /RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")));
