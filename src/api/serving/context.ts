@@ -58,7 +58,7 @@ import type { WebIdentities } from "../access/web-identity.ts";
 import type { Html } from "../http/html.ts";
 import type { EncryptedBackup } from "../schemas/backup.ts";
 import type { ContinuousBackupStatus } from "../schemas/continuous-backup.ts";
-import type { ClusterFigures } from "../status/cluster-figures.ts";
+import type { Figures } from "../schemas/figures.ts";
 import type { Actions } from "./actions.ts";
 import type { AuditFile } from "./audit/audit-file.ts";
 import type { BackupSeals } from "./backup-seals.ts";
@@ -181,7 +181,7 @@ export interface MemberContext extends PeerContext, BaseContext {
   readonly comparison: MetadataAntiEntropy;
   readonly storedKeys: Pick<StoredKeys, "sealIds">;
   readonly status: StatusContext;
-  readonly figures: ClusterFigures;
+  readonly figures: FiguresSource;
 }
 
 /** Administration of the cluster. Much of it acts on the parts that the status reports. */
@@ -210,6 +210,12 @@ export interface OperatorContext extends PageContext, StatusContext {
   readonly multipart: MultipartUploads;
   readonly targets: Pick<Targets, "names" | "test">;
   readonly sendMetrics: MetricsHandler;
+}
+
+/** See `ClusterFigures`. */
+export interface FiguresSource {
+  read(): Promise<Figures | null>;
+  report(): Promise<Figures>;
 }
 
 /** The sources of `/status/`, health checks, gauges and the dashboard. */

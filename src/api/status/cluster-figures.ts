@@ -1,16 +1,12 @@
 /** The gauges that are the same on all nodes, and take a request to each of them. */
 
-import * as v from "valibot";
 import { untilAny, withTimeout } from "../../core/async/deadlines.ts";
 import { reused } from "../../core/async/reused.ts";
 import { CaskError } from "../../core/errors.ts";
-import { mapOf, type Parsed } from "../../core/json.ts";
 import { FIRST_KEY } from "../../core/key-range.ts";
 import { PEER_ASK_TIMEOUT_MS, SMALL_CLUSTER_MAX_COUNT } from "../../core/limits.ts";
 import type { ViewNode } from "../../dht/cluster/cluster-view.ts";
-import type { Message } from "../../dht/peer/messages.ts";
-import { PATH } from "../../dht/peer/protocol.ts";
-import { BLOB_TOTALS } from "../../dht/peer/sample-protocol.ts";
+import { FIGURES_MESSAGE, type Figures } from "../schemas/figures.ts";
 import type { StatusContext } from "../serving/context.ts";
 import { clusterSpaceOf } from "./capacity.ts";
 import { assessHealth, SEVERITY } from "./health/health.ts";
@@ -32,23 +28,6 @@ const PASSED_OVER_MS = 60_000;
 
 /** After this time, another node gets the previous figures. A silent node delays a survey by a second. */
 const REPORT_WAIT_MS = 1_200;
-
-const bytes = v.nullish(v.number());
-
-export type Figures = Parsed<typeof FIGURES>;
-const FIGURES = v.object({
-  /** The severity of each notice, by its code. */
-  notices: mapOf(v.number()),
-  space: v.nullable(v.object({ current_bytes: bytes, history_bytes: bytes, shortfall_bytes: bytes })),
-  blobs: v.nullable(BLOB_TOTALS),
-});
-
-export const FIGURES_MESSAGE: Message<{ readonly figures: boolean }, Figures> = {
-  path: PATH.overview,
-  parseRequest: (json) => ({ figures: json["figures"] === true }),
-  parseAnswer: (json) => v.parse(FIGURES, json),
-  stallMs: PEER_ASK_TIMEOUT_MS,
-};
 
 /**
  * If each node of a large cluster measured for itself, a round of scrapes would grow with the square of the nodes. So

@@ -9,7 +9,7 @@ import type { Peer, RemotePeer } from "../peer/peer.ts";
 import { ALL_NODES, isGoNode, type Neighbor, type NodeInfo, type RemovalRecords } from "../peer/protocol.ts";
 import { type ClusterView, clusterView, type ReplicationSettings, replicasOf, type ViewNode } from "./cluster-view.ts";
 import { disagreementsOf } from "./disagreements.ts";
-import { epochIn } from "./homes/epoch-file.ts";
+import { epochIn } from "./homes/announcement.ts";
 import { announcedKeys, compareKeys, type KeyComparison, OPEN_KEYS } from "./key-comparison.ts";
 import type { KnownCluster } from "./known-members.ts";
 import { LeastReplicas } from "./least-replicas.ts";

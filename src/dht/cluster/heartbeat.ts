@@ -25,8 +25,8 @@ export interface HeartbeatOptions {
 }
 
 /**
- * The HTTP handshake between two nodes, named after its route `/heartbeat/`. They exchange members and epochs, and notice
- * replaced disks and duplicate UUIDs. It is not a periodic liveness check: gossip does that.
+ * The HTTP handshake between two nodes, named after its route `/heartbeat/`. They exchange members and epochs, and
+ * notice replaced disks and duplicate UUIDs. It is not a periodic liveness check: gossip does that.
  */
 export class Heartbeat {
   private readonly options: HeartbeatOptions;

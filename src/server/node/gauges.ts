@@ -1,7 +1,7 @@
-import type { StatusContext } from "../../api/serving/context.ts";
+import type { FiguresSource, StatusContext } from "../../api/serving/context.ts";
 import type { Metrics } from "../../api/serving/metrics.ts";
 import { certificateStatus } from "../../api/status/certificate.ts";
-import { type ClusterFigures, HEALTH_MAX_AGE_MS } from "../../api/status/cluster-figures.ts";
+import { HEALTH_MAX_AGE_MS } from "../../api/status/cluster-figures.ts";
 import { minioMetricsAt } from "../../api/status/minio-metrics.ts";
 import { measureHealth } from "../../api/status/snapshot.ts";
 import { extraReplicaBytesOf, ownSpace } from "../../api/status/space.ts";
@@ -13,7 +13,7 @@ import type { BlobTotals } from "../../dht/peer/sample-protocol.ts";
 type Repair = ReturnType<StatusContext["antiEntropy"]["status"]>;
 
 /** Omits the gauges of sources that are null. */
-export function addGauges(metrics: Metrics, sources: StatusContext, figures: ClusterFigures): void {
+export function addGauges(metrics: Metrics, sources: StatusContext, figures: FiguresSource): void {
   const { cluster, writes, cache, indexStatus } = sources;
   const total = "Nodes in the cluster that are alive or suspect, including this one";
   const index = "Changes not yet written to the SQL index";
@@ -52,7 +52,7 @@ function addFiles(metrics: Metrics, { lostFiles, objects }: StatusContext): void
   metrics.gauge("cask_stale_reads", "Reads that may have returned stale metadata", () => objects.status().stale_reads);
 }
 
-function addBlobs(metrics: Metrics, { lostBlobs }: StatusContext, figures: ClusterFigures): void {
+function addBlobs(metrics: Metrics, { lostBlobs }: StatusContext, figures: FiguresSource): void {
   const total = (field: keyof BlobTotals) => async () => {
     const totals = (await figures.read())?.blobs;
     return totals ? Number(totals[field]) : null;
@@ -88,14 +88,14 @@ export function minioMetricsReader(sources: StatusContext): (path: string) => Pr
   };
 }
 
-function addCluster(metrics: Metrics, { cluster, epochs }: StatusContext, figures: ClusterFigures): void {
+function addCluster(metrics: Metrics, { cluster, epochs }: StatusContext, figures: FiguresSource): void {
   const help = "Severity of each notice of `cask status`: 0 is ok, 1 a note, 2 a problem";
   const searched = "Nodes that this one asks before it answers 404";
   metrics.family("cask_notice_severity", help, "code", async () => (await figures.read())?.notices ?? {});
   metrics.gauge("cask_search_nodes", searched, () => epochs.trusted?.homes.plan.size ?? cluster.view().nodes.length);
 }
 
-function addSpace(metrics: Metrics, sources: StatusContext, figures: ClusterFigures): void {
+function addSpace(metrics: Metrics, sources: StatusContext, figures: FiguresSource): void {
   const ofCluster = (field: "current_bytes" | "history_bytes" | "shortfall_bytes") => async () =>
     (await figures.read())?.space?.[field] ?? null;
   const current = "Size of the current objects in the cluster, without replicas";

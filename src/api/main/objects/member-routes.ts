@@ -18,11 +18,11 @@ import { ANSWER_TIMEOUT_MS } from "../../../model/metadata/protocol/metadata-pro
 import { RepeatedAnswers } from "../../../model/metadata/protocol/repeated-fetches.ts";
 import { CHANGES_LINE_MAX_BYTES, type ChangesPart } from "../../../model/metadata/protocol/replication-protocol.ts";
 import { sendJson, sendLines } from "../../http/transfer/responses.ts";
+import { FIGURES_MESSAGE } from "../../schemas/figures.ts";
 import { OVERVIEW_MESSAGE } from "../../schemas/overview.ts";
 import { ACTION_MESSAGE } from "../../serving/actions.ts";
 import type { MemberContext } from "../../serving/context.ts";
 import type { Handlers } from "../../serving/handlers.ts";
-import { FIGURES_MESSAGE } from "../../status/cluster-figures.ts";
 import { answerOverview } from "../../status/snapshot.ts";
 import { guarded } from "../nodes/guard.ts";
 import { jsonRoute, readJson } from "../nodes/json-route.ts";

@@ -3,6 +3,7 @@ import { CaskError } from "../../../core/errors.ts";
 import { count, parserOf } from "../../../core/json.ts";
 import type { FileSystem } from "../../storage/fs/file-system.ts";
 import { StateFile } from "../../storage/fs/state-file.ts";
+import { announcementOf } from "./announcement.ts";
 import { type HomePlan, parseHomePlan } from "./home-map.ts";
 
 /** The homes that other nodes may be relying on, and the epoch in which they do. */
@@ -29,15 +30,6 @@ const parseState: (json: unknown) => EpochState = parserOf(STATE, explain);
 
 /** Throws BAD_REQUEST. */
 export const parsePledge: (json: unknown) => Pledge = parserOf(PLEDGE, explain);
-
-/** What a node announces: its epoch, the id of its homes if it has any, and "!" once it has checked its blobs. */
-export function announcementOf(epoch: number, homesId: string | undefined, isChecked: boolean): string {
-  return `${epoch}${homesId === undefined ? "" : `.${homesId}`}${isChecked ? "!" : ""}`;
-}
-
-export function epochIn(announcement: string | undefined): number {
-  return Number(/^\d{1,15}/.exec(announcement ?? "")?.[0] ?? 0);
-}
 
 function parseSaved(json: object): EpochState {
   try {

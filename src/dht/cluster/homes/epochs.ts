@@ -26,7 +26,8 @@ import type { NodeInfo } from "../../peer/protocol.ts";
 import { type Cluster, REMEMBER_TIMEOUT_MS } from "../cluster.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import type { Placements } from "../placements.ts";
-import { announcementOf, type EpochFile, type EpochState, epochIn, type Pledge, parsePledge } from "./epoch-file.ts";
+import { announcementOf, epochIn } from "./announcement.ts";
+import { type EpochFile, type EpochState, type Pledge, parsePledge } from "./epoch-file.ts";
 import { HomeCheck } from "./home-check.ts";
 import { HomeMap, presentPlan } from "./home-map.ts";
 
