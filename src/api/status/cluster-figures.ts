@@ -28,6 +28,7 @@ const PASSED_OVER_MS = 60_000;
 
 /** After this time, another node gets the previous figures. A silent node delays a survey by a second. */
 const REPORT_WAIT_MS = 1_200;
+const PREVIOUS_MAX_AGE_MS = 120_000;
 
 /**
  * If each node of a large cluster measured for itself, a round of scrapes would grow with the square of the nodes. So
@@ -38,7 +39,7 @@ export class ClusterFigures {
   private readonly measured: () => Promise<Figures | null>;
   private readonly spaceOf;
   private asking: Promise<Figures | null> | undefined;
-  private last: Figures | null = null;
+  private last = { figures: null as Figures | null, atMs: Number.NEGATIVE_INFINITY };
   /** When each reporter last failed, by UUID. */
   private readonly failedMs = new Map<string, number>();
 
@@ -66,10 +67,11 @@ export class ClusterFigures {
     const { replicator, clock } = this.context;
     if (!replicator.provides("completeCopy")) throw new CaskError("DONT_KNOW", "this node is fetching the metadata");
     const measuring = this.measured().then((measured) => {
-      this.last = measured;
+      this.last = { figures: measured, atMs: clock.nowMs() };
     });
     await untilAny(clock, REPORT_WAIT_MS, [measuring], () => false);
-    return this.last ?? { notices: {}, space: null, blobs: null };
+    const isRecent = clock.nowMs() < this.last.atMs + PREVIOUS_MAX_AGE_MS;
+    return (isRecent && this.last.figures) || { notices: {}, space: null, blobs: null };
   }
 
   /** Returns nothing if this node must measure. */
@@ -78,7 +80,8 @@ export class ClusterFigures {
     const view = cluster.view();
     if (view.nodes.length <= SMALL_CLUSTER_MAX_COUNT) return undefined;
     // Nodes that know no epochs make no reports either.
-    const isAble = ({ uuid }: ViewNode) => uuid === view.self || cluster.member(uuid)?.nodeInfo.epoch !== undefined;
+    const isAble = ({ uuid, suspect }: ViewNode) =>
+      uuid === view.self || (!suspect && cluster.member(uuid)?.nodeInfo.epoch !== undefined);
     const reporters = view.order(FIRST_KEY).filter(isAble).slice(0, REPORTERS_COUNT);
     const sinceMs = clock.nowMs() - PASSED_OVER_MS;
     const failedMsOf = ({ uuid }: ViewNode) => Math.max(this.failedMs.get(uuid) ?? sinceMs, sinceMs);

@@ -47,6 +47,8 @@ export class Heartbeat {
       if (answer.removals) await cluster.learnRemovals(answer.removals, answer.neighbors);
       // includes the other node itself, because gossip may report it later
       await cluster.learn([...answer.neighbors, answer]);
+      // Again, because a node drops a pledge for which it knows no member.
+      if (answer.pledge !== undefined) await epochs.hear(answer);
       if (knownStore !== undefined && isUnawareOfNewDisk({ nodeInfo: answer, knownStore })) {
         await client.exchange(baseUrl, { ...cluster.nodeInfo(), known_store: knownStore }, signal);
       }

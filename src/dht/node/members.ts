@@ -184,7 +184,7 @@ function buildCluster(
     save: (changed) =>
       knownMembers.save({
         ...changed,
-        keepsEpochs: epochFile.saved.epoch > 0,
+        keepsEpochs: epochFile.isCurrent,
         ownUrl: config.CASK_BASE_URL,
         movedMs: known.movedMs,
       }),

@@ -53,7 +53,7 @@ test("the second reporter measures for a minute after the first has failed", asy
   expect(measure).toHaveBeenCalledTimes(9);
 });
 
-test("while a measurement takes long, a reporter answers with the one before", async () => {
+test("while a measurement takes long, a reporter answers with the one before, if that is recent", async () => {
   const { clock, figures, measure } = setUp("a");
   await figures.report();
   await clock.advance(6_000);
@@ -61,4 +61,8 @@ test("while a measurement takes long, a reporter answers with the one before", a
   const report = figures.report();
   await clock.advance(1_400);
   expect((await report).blobs).toEqual(BLOBS);
+  await clock.advance(120_000);
+  const later = figures.report();
+  await clock.advance(1_400);
+  expect((await later).blobs).toBeNull();
 });

@@ -8,6 +8,7 @@ import { BlobCache } from "../../../src/dht/storage/blob-cache.ts";
 import { listOf, systemError } from "../../conformance/steps.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock, settle } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { isPending, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
 import type { ViewOptions } from "../../support/fakes/views.ts";
@@ -25,12 +26,18 @@ describe.each([0, 800])("a client that leaves after %i ms", (ms) => {
   ])("ends all requests for %s", async (_name, read) => {
     const clock = new ManualClock();
     const client = new AbortController();
-    const hang = (...args: unknown[]) => clock.sleep(1e6, args.at(-1) as AbortSignal);
+    const hang = (...args: unknown[]) =>
+      clock.sleep(
+        1e6,
+        args.find((arg) => arg instanceof AbortSignal),
+      );
     const absent = (_keys: unknown, signal: AbortSignal) => clock.sleep(1, signal).then(() => [{ state: "absent" }]);
     const view = viewOf({
       peers: [stub({ uuid: "a", get: hang, has: absent }), stub({ uuid: "b", get: hang, has: hang })],
     });
-    const get = new Get(stub({ view: () => view, cache: new Map(), mayBeHere: () => false, clock, log: spyLog() }));
+    const get = new Get(
+      stub({ epochs: NO_EPOCHS, view: () => view, cache: new Map(), mayBeHere: () => false, clock, log: spyLog() }),
+    );
     const reading = read(get, client.signal).catch(String);
     await clock.advance(ms);
     client.abort("left");
@@ -91,7 +98,15 @@ function getFrom(count: number, options: Partial<ViewOptions> = {}) {
   const onFetched = jest.fn();
   const view = viewOf({ peers, ...options });
   const get = new Get(
-    stub({ view: () => view, cache: new BlobCache(0), mayBeHere: () => false, clock, log, onFetched }),
+    stub({
+      epochs: NO_EPOCHS,
+      view: () => view,
+      cache: new BlobCache(0),
+      mayBeHere: () => false,
+      clock,
+      log,
+      onFetched,
+    }),
   );
   return { peers, clock, log, onFetched, view, get };
 }

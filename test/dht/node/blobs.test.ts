@@ -9,6 +9,7 @@ import { MemoryBackend } from "../../../src/dht/storage/memory.ts";
 import { DHT_SETTINGS } from "../../support/fakes/bare-dht.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { viewOf } from "../../support/fakes/views.ts";
@@ -36,7 +37,7 @@ test("an acknowledged upload leaves the cache if the late receiver computes anot
       writes: { makeRoom: jest.fn(), admit: jest.fn() },
       fates: NO_UPPER_LAYER.fates,
     }),
-    stub({ cluster: { view: () => view } }),
+    stub({ cluster: { view: () => view }, epochs: NO_EPOCHS }),
   );
 
   const bytes = Buffer.from("an upload");

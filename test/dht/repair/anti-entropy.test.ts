@@ -200,6 +200,7 @@ describe("with parts that do nothing", () => {
     const rates = new BackgroundRates({ CASK_REPAIR_RATE: 1e9, CASK_SCRUB_RATE: 1e9 }, clock);
     const service = new AntiEntropy(
       stub({
+        epochs: NO_EPOCHS,
         rates,
         backend,
         localPeer: own,
@@ -269,7 +270,7 @@ describe("with parts that do nothing", () => {
     expect(log.info).toHaveBeenCalledTimes(1);
     identity.incomplete = false;
     const wiring = unwired();
-    wiring.connect(stub({ antiEntropy: service }));
+    wiring.connect(stub({ antiEntropy: service, epochs: { noteViewChange: jest.fn() } }));
     wiring.cluster.onViewChange();
     await runFor(0);
     expect(service.status().reconcile.passes).toBe(2);

@@ -5,6 +5,7 @@ import { silentLogger } from "../../../src/core/log.ts";
 import { Handover } from "../../../src/dht/repair/handover.ts";
 import { FakePeer } from "../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { SeededRandom } from "../../support/fakes/seeded-random.ts";
 import { stub } from "../../support/fakes/stub.ts";
 import { IDLE } from "../../support/fakes/unwired.ts";
@@ -36,6 +37,7 @@ function setUp({ spareZone = "a", isMetadataStuck = false, graceMs = 0 } = {}, s
   const pushMetadata = jest.fn(async (_uuid: string) => true);
   const handover = new Handover(
     stub({
+      epochs: NO_EPOCHS,
       ...IDLE.handover,
       view: () => views.current,
       localPeer: {

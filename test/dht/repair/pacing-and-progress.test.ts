@@ -16,6 +16,7 @@ import { Trim } from "../../../src/dht/repair/trim.ts";
 import { NO_REPLICAS } from "../../../src/dht/storage/inventory.ts";
 import { listOf, systemError } from "../../conformance/steps.ts";
 import { ManualClock } from "../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../support/fakes/no-epochs.ts";
 import { slow, whileBlocked } from "../../support/fakes/slow.ts";
 import { isPending, outcomeOf, spyLog, streamOf, stub } from "../../support/fakes/stub.ts";
 import { IDLE } from "../../support/fakes/unwired.ts";
@@ -130,7 +131,7 @@ describe("a trim", () => {
       resolveTrims: jest.fn(),
     };
     const onDeleted = jest.fn();
-    const trim = new Trim(stub({ ...parts, localPeer, graceMs, onDeleted }));
+    const trim = new Trim(stub({ epochs: NO_EPOCHS, ...parts, localPeer, graceMs, onDeleted }));
     trim.add(KEY);
     const stepAfter = (ms: number) => parts.clock.advance(ms).then(() => trim.step(signal));
     return { ...parts, replica, localPeer, onDeleted, trim, stepAfter };
@@ -329,6 +330,7 @@ test("the status estimates the rest of a repair, and counts from zero when the q
   });
   const all = new AntiEntropy(
     stub({
+      epochs: NO_EPOCHS,
       ...parts,
       queue,
       cluster: { view: parts.view },
@@ -367,12 +369,12 @@ test("a node far behind the owners asks only a few of those ahead of it", async 
   const asked = () => parts.peers.filter(({ has }) => has.mock.calls.length > 0).map(({ uuid }) => uuid);
   const outcomes = await whileBlocked(
     parts.other.has,
-    () => new Repair(stub(parts)).repair([KEY], signal),
+    () => new Repair(stub({ ...parts, mayBeHere: () => true })).repair([KEY], signal),
     () => expect(asked()).toEqual([..."bcdea"]),
   );
   expect(outcomes).toEqual([{ key: KEY, result: "gone", copies: 0, sentBytes: 0, error: "no node has it" }]);
   for (const { has } of parts.peers) has.mockClear();
-  const trim = new Trim(stub({ ...parts, localPeer: { resolveTrims: jest.fn() }, graceMs: 0 }));
+  const trim = new Trim(stub({ epochs: NO_EPOCHS, ...parts, localPeer: { resolveTrims: jest.fn() }, graceMs: 0 }));
   trim.add(KEY);
   await trim.step(signal);
   expect(asked()).toEqual([..."bcdefg"]);
@@ -406,7 +408,7 @@ test.each([
   const { other, clock, log } = parts;
   other.has.mockRejectedValue(EIO);
   await clock.advance(1e6);
-  const trim = new Trim(stub({ ...parts, localPeer: { resolveTrims: jest.fn() }, graceMs }));
+  const trim = new Trim(stub({ epochs: NO_EPOCHS, ...parts, localPeer: { resolveTrims: jest.fn() }, graceMs }));
   const stepAfter = (ms: number) => clock.advance(ms).then(() => trim.step(signal));
   trim.add(KEY);
   expect(trim.status().blockedBecause === null).toBe(graceMs === 0);

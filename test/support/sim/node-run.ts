@@ -513,7 +513,7 @@ export class NodeRun implements ServingNode {
 function forgetEpochs({ members: { epochs, epochFile } }: NodeParts): void {
   const nothing = { ...NO_EPOCHS, epoch: undefined, noteViewChange: () => undefined, step: async () => "idle" };
   Object.defineProperties(epochs, Object.getOwnPropertyDescriptors(nothing));
-  Object.assign(epochFile, { announced: undefined, saved: { epoch: 0 } });
+  Object.assign(epochFile, { announced: undefined, isCurrent: false });
 }
 
 function configOf({ uuid, url, neighbors, settings }: NodeOptions) {

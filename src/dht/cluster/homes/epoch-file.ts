@@ -43,12 +43,15 @@ function parseSaved(json: object): EpochState {
 export class EpochFile {
   saved: EpochState;
   announced: string;
+  /** See `KnownCluster.keepsEpochs`. False without a file, and while it is from before a rollback. */
+  isCurrent: boolean;
   private readonly file: StateFile;
   private isClosed = false;
 
   private constructor(file: StateFile, saved: EpochState) {
     this.file = file;
     this.saved = saved;
+    this.isCurrent = saved.epoch > 0;
     this.announced = announcementOf(saved.epoch, undefined, false);
   }
 
@@ -63,6 +66,7 @@ export class EpochFile {
     const next = { ...saved, epoch: saved.epoch + 1, stage: "entered" } as const;
     await loaded.save(next, announcementOf(next.epoch, undefined, false)).catch(() => {
       loaded.saved = { ...saved, stage: "entered" }; // a node on a full disk must still start
+      loaded.isCurrent = false;
     });
     return loaded;
   }
@@ -71,6 +75,7 @@ export class EpochFile {
     if (this.isClosed) throw new CaskError("STOPPING", "this node is stopping");
     await this.file.write(state);
     this.saved = state;
+    this.isCurrent = true;
     this.announced = announcement;
   }
 

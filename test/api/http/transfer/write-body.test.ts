@@ -13,6 +13,7 @@ import type { BlobBody, ByteRange } from "../../../../src/dht/peer/peer.ts";
 import { firstBytes, type Opened } from "../../../../src/dht/replica/opened.ts";
 import { FakePeer } from "../../../support/fakes/fake-peer.ts";
 import { ManualClock } from "../../../support/fakes/manual-clock.ts";
+import { NO_EPOCHS } from "../../../support/fakes/no-epochs.ts";
 import { stub } from "../../../support/fakes/stub.ts";
 import { viewOf } from "../../../support/fakes/views.ts";
 
@@ -74,6 +75,7 @@ test("a download tries a failing disk once in a thread and once on the main thre
   const view = viewOf({ peers: [own, other], replication: 2 });
   const get = new Get(
     stub({
+      epochs: NO_EPOCHS,
       view: () => view,
       readOwn: async () => null,
       mayBeHere: () => true,

@@ -60,6 +60,7 @@ beforeEach(async () => {
   );
   const context: Partial<PeerContext> = {
     localPeer: store,
+    lookUp: (...asked: Parameters<LocalPeer["has"]>) => store.has(...asked),
     foreground: new ForegroundLoad(clock),
     backend,
     cluster: { uuid: "self", view: () => ({ membersDigest: "digest" }) } as never,
