@@ -233,7 +233,8 @@ class History {
 
   private async calmDown(): Promise<void> {
     const { site, cluster, judge } = this;
-    const trusts = ({ run }: Host) => run?.ready && run.parts.members.epochs.trusted !== null;
+    const trusts = ({ run }: Host) =>
+      run?.ready && run.parts.members.epochs.wanted && run.parts.members.epochFile.saved.stage === "confirmed";
     const isAtRest = ({ run }: Host) => {
       const { reconcile, repair, trim } = (run as NodeRun).antiEntropy.status();
       const isUp = run?.cluster.view().nodes.filter(({ live }) => live).length === site.members.length;
