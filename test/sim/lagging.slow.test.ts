@@ -7,7 +7,7 @@ const RUNS: { situation: string; seed: number; expected: Event[] }[] = [
     seed: 8,
     expected: ["slow peer left behind", "request to a node that lacks the change"],
   },
-  { situation: "with a slow peer, a learner and a returning node", seed: 6, expected: ["request during a backlog"] },
+  { situation: "with a slow peer, a learner and a returning node", seed: 12, expected: ["request during a backlog"] },
 ];
 
 // `npm run campaign lagging` runs more.
