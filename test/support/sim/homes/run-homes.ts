@@ -204,7 +204,7 @@ class History {
   private fill(): Host[] {
     const { members } = this.site;
     const full = this.site.pick(members, members.length - 4);
-    for (const { disk } of full) disk.freeBytes = 90_000;
+    for (const { disk } of full) disk.freeBytes = 20_000; // below CASK_KEEP_FREE even without the ballast
     return full;
   }
 
