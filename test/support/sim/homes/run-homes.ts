@@ -175,6 +175,9 @@ class History {
     if (cluster.events.get("put not acknowledged") !== refusedBefore) {
       cluster.oracle.breach("an upload has failed, although all nodes run and enough have room");
     }
+    // Without uploads, the nodes begin another epoch, which the blobs that are astray must hold up.
+    const quietUntilMs = cluster.time.nowMs + 45_000;
+    await this.passUntil("the clients return", () => cluster.time.nowMs >= quietUntilMs);
     for (const host of site.pick(site.members, 2)) cluster.powerCut(host, "beside full disks", 4_000);
     await this.clients(10_000);
     this.makeRoom(full);
